@@ -11,7 +11,8 @@ if (!existsSync(FOLDER)) {
 
 const names = readFileSync("src/fence/postgres.d.ts", "utf8").match(/(?<=^export const )\w+/gm);
 const lines = names.map((name) => {
-  const text = readFileSync(`${FOLDER}/${name.toLowerCase()}.sql`, "utf8").replaceAll("\r\n", "\n");
+  const file = name.toLowerCase().replace(/^short_/, "short/");
+  const text = readFileSync(`${FOLDER}/${file}.sql`, "utf8").replaceAll("\r\n", "\n");
   return `exports.${name} = ${JSON.stringify(text.replace(/^ *--.*\n/gm, "").trim())};\n`;
 });
 

@@ -6,5 +6,5 @@ export const net = process.getBuiltinModule("node:net");
 export const os = process.getBuiltinModule("node:os");
 export const paths = process.getBuiltinModule("node:path");
 export const { StringDecoder } = process.getBuiltinModule("node:string_decoder");
-export const { setTimeout: delay } = process.getBuiltinModule("node:timers/promises");
+export const { setImmediate: nextTurn, setTimeout: delay } = process.getBuiltinModule("node:timers/promises");
 export const { inspect, types } = process.getBuiltinModule("node:util");

@@ -1,7 +1,7 @@
 //! Remembers the PostgreSQL resources that an attempt or a run of the work has *entered* (fenced
 //! once exclusively), so later transactions can share the lock. Names blockers in timeout errors.
 
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 use std::error::Error;
 use std::iter::successors;
 use std::time::Duration;
@@ -27,10 +27,19 @@ pub(crate) struct Fences {
 
 #[derive(Debug, Default)]
 struct State {
-    entered: HashSet<String>,
+    entered: HashMap<String, Option<FenceKey>>,
     entering: HashSet<String>,
     /// When an entry last found *blockers* (sessions with old row locks), and `blocker.sql`'s text.
     blockers: Option<(Time, String)>,
+}
+
+/// Where a resource was last fenced, which is all that the fence's short path needs to know.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct FenceKey {
+    /// The id of the table `raft_fence`.
+    pub(crate) table: u64,
+    /// The hash from which the advisory locks follow.
+    pub(crate) key: i64,
 }
 
 pub(crate) enum FenceEntry<'a> {
@@ -49,12 +58,23 @@ pub(crate) struct Entering<'a> {
 impl Fences {
     pub(crate) fn begin_entry<'a>(&'a self, resource: &'a str) -> FenceEntry<'a> {
         let mut state = self.state.lock();
-        if state.entered.contains(resource) {
+        if state.entered.contains_key(resource) {
             FenceEntry::Done
         } else if state.entering.insert(resource.to_owned()) {
             FenceEntry::Begun(Entering { fences: self, resource })
         } else {
             FenceEntry::InProgress
+        }
+    }
+
+    pub(crate) fn key_of(&self, resource: &str) -> Option<FenceKey> {
+        *self.state.lock().entered.get(resource)?
+    }
+
+    /// Has no effect until the resource is entered.
+    pub(crate) fn record_key(&self, resource: &str, key: FenceKey) {
+        if let Some(known) = self.state.lock().entered.get_mut(resource) {
+            *known = Some(key);
         }
     }
 
@@ -115,7 +135,7 @@ impl Entering<'_> {
         if state.entered.len() >= ENTERED_MAX {
             state.entered.clear();
         }
-        state.entered.insert(self.resource.to_owned());
+        state.entered.insert(self.resource.to_owned(), None);
     }
 }
 

@@ -4,7 +4,7 @@
 // The *mark* is a savepoint that is set right after the fence is taken. If it is gone when the
 // block ends, the block has ended or failed the transaction, and the fence no longer holds.
 
-import { type Claim, FirstUse, WAITS } from "./claim.js";
+import { type Claim, Restart, WAITS } from "./claim.js";
 import { codeOf } from "./limits.js";
 import { brokenError, type Client, type Session } from "./session.js";
 import * as sql from "./sql.js";
@@ -13,8 +13,8 @@ type Body<T> = (client: Client) => T | PromiseLike<T>;
 
 /** A failure to serialize, and a deadlock. */
 const CONFLICTS: unknown[] = ["40001", "40P01"];
-/** No transaction, a failed transaction, and no such savepoint. */
-const MARK_IS_GONE: unknown[] = ["25P01", "25P02", "3B001"];
+/** No transaction, a failed transaction, no such savepoint, and no such cursor. */
+const MARK_IS_GONE: unknown[] = ["25P01", "25P02", "3B001", "34000"];
 
 export async function enter(session: Session, claim: Claim): Promise<void> {
   if (await session.isInCallersTransaction()) {
@@ -30,24 +30,18 @@ export async function enter(session: Session, claim: Claim): Promise<void> {
 export async function transaction<T>(session: Session, claim: Claim, body: Body<T>): Promise<T> {
   if (await session.isInCallersTransaction()) return join(session, claim, body);
 
-  return committing(session, async () => {
+  try {
     // A shared block's last statement notices a lost fence without a savepoint.
-    const hasMark = !claim.isShared;
+    const mark = claim.isShared ? [] : [sql.MARK];
 
     // Early tries fail if their snapshot misses a block that they have waited for. A busy job could
     // outdate each new snapshot, so later tries accept an older one.
-    await retrying(session, claim, (isEarly) => claim.begin(session, isEarly, hasMark ? [sql.MARK] : []));
+    await retrying(session, claim, (isEarly) => claim.begin(session, isEarly, mark));
 
     const result = await session.lend(body);
-    await verify(session, claim, hasMark);
-    return result;
-  });
-}
-
-async function committing<T>(session: Session, steps: () => Promise<T>): Promise<T> {
-  try {
-    const result = await steps();
-    await session.commit();
+    await session.settle();
+    await claim.confirmLease();
+    await checking(claim, session.commit(claim.isShared ? claim.closing : sql.RELEASE));
     return result;
   } catch (error) {
     await session.rollBack();
@@ -66,7 +60,7 @@ async function retrying(session: Session, claim: Claim, open: (isEarly: boolean)
       await open(isEarly);
       return;
     } catch (error) {
-      if (!(error instanceof FirstUse)) {
+      if (!(error instanceof Restart)) {
         if (!isEarly) triesLeft -= 1;
         if (triesLeft === 0 || !CONFLICTS.includes(codeOf(error))) throw error;
       }
@@ -121,15 +115,18 @@ async function failTransaction(session: Session, cause: unknown): Promise<void> 
 }
 
 /** Rejects unless the fence has held throughout the block, and the transaction can commit. */
-async function verify(session: Session, claim: Claim, hasMark = true): Promise<void> {
+async function verify(session: Session, claim: Claim): Promise<void> {
   session.throwFailure();
-
-  try {
-    if (hasMark) await session.run(sql.RELEASE);
-    if (claim.isShared) await claim.close(session);
-  } catch (error) {
-    throw MARK_IS_GONE.includes(codeOf(error)) ? brokenError({ cause: error }) : error;
-  }
+  await checking(claim, session.run(claim.isShared ? `${sql.RELEASE}; ${claim.closing}` : sql.RELEASE));
   await claim.confirmLease();
   session.throwFailure();
+}
+
+/** Converts the error of statements that follow a block. */
+async function checking(claim: Claim, statements: Promise<unknown>): Promise<void> {
+  try {
+    await statements;
+  } catch (error) {
+    throw MARK_IS_GONE.includes(codeOf(error)) ? brokenError({ cause: error }) : claim.convert(error);
+  }
 }

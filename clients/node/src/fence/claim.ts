@@ -11,14 +11,18 @@ import type { Attempt, Blocker, Lease } from "../lease.js";
 import type { Request } from "./borrowing.js";
 import { entriesOf } from "./entries.js";
 import { type Identity, identityFromEnvironment, identityOf } from "./identity.js";
+import { codeOf, LOCK_TIMED_OUT, TIMED_OUT } from "./limits.js";
 import * as postgres from "./postgres.js";
 import { brokenError, type Session } from "./session.js";
+import { REWRITE_ROWS, SELECT_ROWS, shortValues } from "./short.js";
+import * as sql from "./sql.js";
 import { type Facts, logCreation } from "./tables.js";
 
 /** A transaction waits for the resource this many times as long as a statement may take. */
 export const WAITS = 3;
 const WAIT_MAX_DEFAULT = 2000;
 const TOLERANCE_DEFAULT = 2000;
+const NO_TABLE = "42P01";
 const OUTDATED = "a newer leader has written, or the token is implausible. If this cluster is new, reset the table raft_fence";
 const NO_TABLES =
   "the table raft_fence or raft_fence_group is missing or was replaced since this attempt " +
@@ -39,6 +43,8 @@ const REFUSALS: Record<string, string | undefined> = {
 const warned = new Set<string>();
 const WARNED_MAX = 1000;
 
+type Values = Record<string, string | boolean>;
+
 /** The options of the statement `OPEN`, and the statements that follow it in the same query. */
 interface Opening {
   rewrites?: boolean;
@@ -48,10 +54,11 @@ interface Opening {
 }
 
 /**
- * The fence's tables are missing, or are not those that this attempt has entered. The caller tries
- * again in a new transaction, in which the claim tells a first use from a loss of the tables.
+ * The caller must roll back, and open the claim again in a new transaction. A first try has timed out,
+ * or has missed the tables that this attempt has entered. The second waits longer, and tells a first
+ * use from a loss of the tables.
  */
-export class FirstUse extends Error {}
+export class Restart extends Error {}
 
 export class Claim {
   readonly isShared: boolean;
@@ -67,6 +74,9 @@ export class Claim {
   #missesTables = false;
   /** The id of the `raft_fence` that this call uses, if that is not on the search path. */
   #enteredTable = 0;
+  /** The milliseconds for which the short path has waited, once it has been tried. */
+  #waited: number | undefined;
+  #isShort = false;
 
   constructor(
     readonly resource: string,
@@ -109,7 +119,9 @@ export class Claim {
     } else if (facts !== undefined) {
       const isRepeated = this.#entries(facts).some(({ schema }) => schema === facts.schema);
       logCreation(this.resource, { isExpected: !isRepeated });
-      entries.databases.record(await this.#prepare(session), this.resource);
+      const created = await this.#prepare(session);
+      entries.databases.record(created, this.resource);
+      entries.recordKey(this.resource, created);
     }
     if (isFirst) await this.#reportBlockers(session);
   }
@@ -120,32 +132,51 @@ export class Claim {
    */
   async begin(session: Session, rewrites: boolean, after: string[]): Promise<void> {
     const entries = entriesOf(this.#identity.lease);
+    const short = this.#shortValues();
+    if (short && (await this.#beginShort(session, short, rewrites, after))) return;
+
+    const begin = short ? [] : ["BEGIN"];
     if (this.#missesTables || entries.hasMissedPath) {
-      const facts = await this.#prepare(session, ["BEGIN"]);
+      const facts = await this.#prepare(session, begin);
       await this.#openWithFacts(session, facts, { rewrites, after });
     } else {
       const needsRow = entries.databases.isUnknownTableSql();
-      await this.#open(session, ["BEGIN", this.#fill(postgres.PREPARE)], { rewrites, needsRow, after });
+      await this.#open(session, [...begin, this.#fill(postgres.PREPARE)], { rewrites, needsRow, after });
     }
   }
 
   /** Takes the fence in a transaction that is already open. */
   async join(session: Session): Promise<void> {
+    // The check for a savepoint around a shared block needs what only the long path records.
+    const short = session.outer || this.isShared ? undefined : this.#shortValues();
+    if (short && (await this.#joinShort(session, short))) return;
+
     const facts = await this.#prepare(session);
     if (facts.has_row_locks && facts.is_first_fence) this.#warnOfRowLocks(session);
 
     await this.#openWithFacts(session, facts, {});
   }
 
-  /** Checks a shared block's token again, and holds it until the commit. */
-  close(session: Session): Promise<void> {
-    return this.#checkAfterBlock(session, postgres.CLOSE);
+  /** The statement that checks a shared block's token again, and holds it until the commit. */
+  get closing(): string {
+    return this.#isShort ? sql.TAKE_LATE_LOCKS : this.#fill(postgres.AFTER_BLOCK, { check: this.#fill(postgres.CLOSE) });
+  }
+
+  /** Converts the error of a statement that has followed the block. */
+  convert(error: unknown): unknown {
+    return this.#convert(error, { mayRetry: false });
   }
 
   /** Call it once the token's row is locked. */
   async verifyNoSavepoint(session: Session): Promise<void> {
-    if (this.isShared || this.#enteredTable !== 0) return this.#checkAfterBlock(session, postgres.IS_OUTSIDE_SAVEPOINT);
-    if ((await session.fetch(this.#fill(postgres.IS_OUTSIDE_SAVEPOINT))) !== "held") throw savepointError();
+    const check = this.#fill(postgres.IS_OUTSIDE_SAVEPOINT);
+    if (this.isShared || this.#enteredTable !== 0) {
+      await session.run(this.#fill(postgres.AFTER_BLOCK, { check })).catch((error: unknown) => {
+        throw this.convert(error);
+      });
+    } else if ((await session.fetch(check)) !== "held") {
+      throw savepointError();
+    }
   }
 
   /** Lists the sessions with old row locks, the likeliest first. */
@@ -176,6 +207,60 @@ export class Claim {
     }
   }
 
+  /** Returns what the short path needs, if this call may try it. */
+  #shortValues(): Values | undefined {
+    const known = entriesOf(this.#identity.lease).keyOf(this.resource);
+    if (known === undefined || this.#waited !== undefined || this.#identity.groupKeys.length === 0) return undefined;
+    return shortValues(this.resource, known, this.#identity, this.isShared);
+  }
+
+  /** Begins a transaction. If it resolves to false, the long path must follow in that. */
+  async #beginShort(session: Session, short: Values, rewrites: boolean, after: string[]): Promise<boolean> {
+    const before: string[] = [];
+    if (entriesOf(this.#identity.lease).hasMissedPath) {
+      if ((await session.fetch(`BEGIN; ${this.#fill(postgres.SHORT_READY, short)}`)) === undefined) return false;
+    } else {
+      before.push("BEGIN", this.#fill(postgres.SHORT_LIMITS, short));
+    }
+    if (this.isShared) before.push(this.#fill(postgres.SHORT_LATE_LOCKS, short));
+
+    try {
+      const verb = rewrites && !this.isShared ? REWRITE_ROWS : SELECT_ROWS;
+      return await this.#takeShort(session, before, { ...short, verb }, after);
+    } catch (error) {
+      const code = codeOf(error);
+      const hasTimedOut = (code === TIMED_OUT || code === LOCK_TIMED_OUT) && !String(error).includes("user request");
+      if (hasTimedOut || code === NO_TABLE) {
+        this.#missesTables = code === NO_TABLE;
+        throw new Restart();
+      }
+
+      // After a conflict, the next try is short too.
+      this.#waited = undefined;
+      throw error;
+    }
+  }
+
+  /** The caller's transaction cannot be restarted after a timeout, so this does not wait. */
+  async #joinShort(session: Session, short: Values): Promise<boolean> {
+    const hasTurn = (await session.fetch(this.#fill(postgres.SHORT_READY, short))) === "true";
+    return hasTurn && this.#takeShort(session, [], { ...short, verb: SELECT_ROWS }, []);
+  }
+
+  async #takeShort(session: Session, before: string[], short: Values, after: string[]): Promise<boolean> {
+    const began = performance.now();
+    const statements = [...before, this.#fill(postgres.SHORT_TAKE, short), ...after];
+    try {
+      const rows = await session.countRows(statements.join("; "));
+      this.#isShort = rows.at(-1 - after.length) === (this.#identity.stamp === undefined ? 1 : 2);
+    } finally {
+      this.#waited = performance.now() - began;
+    }
+
+    if (this.#isShort) await this.confirmLease();
+    return this.#isShort;
+  }
+
   async #prepare(session: Session, before: string[] = []): Promise<Facts> {
     const statements = [...before, this.#fill(postgres.PREPARE)];
     return JSON.parse((await session.fetch(statements.join("; "))) ?? "") as Facts;
@@ -190,6 +275,7 @@ export class Claim {
     const tables = entries.filter(({ schema }) => schema === facts.schema).map(({ table }) => table);
     const isReplaced = tables.length > 0 && !tables.includes(facts.table);
     await this.#open(session, [], { ...options, mayCreate, needsRow: String(isReplaced) });
+    entriesOf(this.#identity.lease).recordKey(this.resource, facts);
     if (mayCreate) logCreation(this.resource, { isExpected: false });
   }
 
@@ -238,6 +324,7 @@ export class Claim {
         may_create: mayCreate,
         needs_row: needsRow,
         entered_table: String(this.#enteredTable),
+        waited_ms: String(Math.round(this.#waited ?? 0)),
         wait_max_name: "waitMax",
       });
 
@@ -249,18 +336,14 @@ export class Claim {
     });
 
     await this.confirmLease();
-    return facts === undefined ? undefined : (JSON.parse(facts) as Facts);
+    if (facts === undefined) return undefined;
+
+    const parsed = JSON.parse(facts) as Facts;
+    entries.recordKey(this.resource, parsed);
+    return parsed;
   }
 
-  async #checkAfterBlock(session: Session, check: string): Promise<void> {
-    try {
-      await session.run(this.#fill(postgres.AFTER_BLOCK, { check: this.#fill(check) }));
-    } catch (error) {
-      throw this.#convert(error, { mayRetry: false });
-    }
-  }
-
-  #fill(template: string, more: Record<string, string | boolean> = {}): string {
+  #fill(template: string, more: Values = {}): string {
     const values: Record<string, string | number | boolean> = {
       resource_hex: Buffer.from(this.resource).toString("hex"),
       token: this.#identity.token,
@@ -279,7 +362,7 @@ export class Claim {
     const [, code = ""] = /hustings\.fence=(\w+)/.exec(String(error)) ?? [];
     if (code === "no_tables" && mayRetry) {
       this.#missesTables = true;
-      return new FirstUse();
+      return new Restart();
     }
 
     if (code === "broken") return brokenError();

@@ -9,7 +9,7 @@ import type { Session } from "./session.js";
 
 // The SQLSTATEs of statement_timeout, lock_timeout and idle_in_transaction_session_timeout.
 export const TIMED_OUT = "57014";
-const LOCK_TIMED_OUT = "55P03";
+export const LOCK_TIMED_OUT = "55P03";
 const IDLE_TIMED_OUT = "25P03";
 
 /** An error passes through each block around the one that has explained it. */

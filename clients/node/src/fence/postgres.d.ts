@@ -8,3 +8,7 @@ export const CLOSE: string;
 export const IS_OUTSIDE_SAVEPOINT: string;
 export const BLOCKER: string;
 export const FAIL: string;
+export const SHORT_LIMITS: string;
+export const SHORT_READY: string;
+export const SHORT_TAKE: string;
+export const SHORT_LATE_LOCKS: string;

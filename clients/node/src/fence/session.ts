@@ -3,7 +3,7 @@
 // A *block* is the user's function in a `transaction` call. Each call has its own `Session`. A call
 // *joins* a block when it runs in that block's transaction, and so shares its commit or rollback.
 
-import { AsyncLocalStorage } from "../builtins.js";
+import { AsyncLocalStorage, nextTurn } from "../builtins.js";
 import * as sql from "./sql.js";
 
 /** The part of pg's `Client` and `PoolClient` that the fence uses. */
@@ -76,6 +76,12 @@ export class Session {
     return rowCount === 1;
   }
 
+  /** Resolves to the rows that each of the statements has changed or selected. */
+  async countRows(statements: string): Promise<(number | null)[]> {
+    if (this.lostBy !== undefined) throw this.lostBy;
+    return [await this.client.query(statements)].flat().map(({ rowCount }) => rowCount);
+  }
+
   /** Resolves to the first column of the first row, of one statement or of several. */
   async fetch(statements: string): Promise<string | undefined> {
     if (this.lostBy !== undefined) throw this.lostBy;
@@ -119,10 +125,18 @@ export class Session {
     return error;
   }
 
-  async commit(): Promise<void> {
+  /** Lets the queries that the block has not awaited come, so that they fail it before its commit. */
+  async settle(): Promise<void> {
+    const { readyForQuery, pipeline } = this.client as { readyForQuery?: unknown; pipeline?: unknown };
+    if (readyForQuery !== true || pipeline === true) await this.run("");
+    await nextTurn();
     this.throwFailure();
-    const { command } = await this.client.query("COMMIT");
-    if (command !== "COMMIT") throw brokenError();
+  }
+
+  /** Commits unless the statement `check` fails. */
+  async commit(check: string): Promise<void> {
+    this.throwFailure();
+    await this.run(`${check}; COMMIT`);
   }
 
   async rollBack(): Promise<void> {

@@ -10,6 +10,8 @@ export interface Facts {
   has_tables: boolean;
   /** The id of `raft_fence`, which changes if that is dropped and created again. */
   table: number | null;
+  /** The hash from which the advisory locks follow, in decimal. */
+  key: string | null;
   database: string;
   schema: string;
   server_started: number;

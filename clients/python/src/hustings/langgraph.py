@@ -78,7 +78,7 @@ class _Fence:
         self, driver: Driver, access: _Access
     ) -> contextlib.AbstractAsyncContextManager[None]:
         shared = access is _Access.APPEND
-        claim = Claim(self.resource, self.lead, self.wait_max, shared, keeps_role=True)
+        claim = Claim(self.resource, self.lead, self.wait_max, shared)
         return transaction(driver, claim)
 
 

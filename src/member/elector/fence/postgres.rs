@@ -1,5 +1,7 @@
 //! The fence in PostgreSQL. `docs/internals/fence.md` explains its locks and limits.
 
+mod short;
+
 use std::panic::Location;
 use std::time::Duration;
 
@@ -11,7 +13,7 @@ use super::resource::Fetch;
 use super::{FENCE_WAIT_MAX, FenceError, FencedResource};
 use crate::member::elector::{BoxError, FenceRefusal, Leadership};
 use crate::member::work::fenced_databases::{Place, Visit};
-use crate::member::work::fenced_resources::FenceEntry;
+use crate::member::work::fenced_resources::{FenceEntry, FenceKey};
 use crate::member::work::session::Session;
 use crate::raft::config::TOLERANCE_RECOMMENDED;
 
@@ -25,6 +27,8 @@ struct Facts {
     is_first_fence: bool, // No fence has run in this transaction yet.
     has_row_locks: bool,
     has_tables: bool,
+    /// The hash from which the advisory locks follow, in decimal.
+    key: Option<String>,
     #[serde(flatten)]
     place: Place,
 }
@@ -48,6 +52,8 @@ struct Limits {
     idle_ms: u128,
     /// A former leader's younger transaction is waited for, and not ended.
     grace_ms: u128,
+    /// The part of the wait for the resource that the short path has used.
+    waited_ms: u128,
 }
 
 pub(super) async fn fence(
@@ -56,10 +62,35 @@ pub(super) async fn fence(
     caller: &'static Location<'static>,
     db: &mut impl Fetch,
 ) -> Result<(), FenceError> {
-    let limits = Limits::of(resource, lead)?;
+    let mut limits = Limits::of(resource, lead)?;
+
+    if let Some(known) = lead.session.fences.key_of(&resource.name) {
+        let began = lead.now();
+        let taken = short::take(resource, lead, &limits, known, db).await;
+        if taken.map_err(|error| classify(error, resource, lead))? {
+            return Ok(());
+        }
+        limits.waited_ms = lead.now().since(began).as_millis();
+    }
+
+    take_long_path(resource, lead, &limits, caller, db).await
+}
+
+async fn take_long_path(
+    resource: &FencedResource,
+    lead: &Leadership,
+    limits: &Limits,
+    caller: &'static Location<'static>,
+    db: &mut impl Fetch,
+) -> Result<(), FenceError> {
     let failed = |error| classify(error, resource, lead);
 
-    let prepare = format!(include_str!("postgres/prepare.sql"), statement_ms = limits.statement_ms);
+    let prepare = format!(
+        include_str!("postgres/prepare.sql"),
+        resource_hex = resource.hex_name(),
+        group_keys = lead.fence().group_key(),
+        statement_ms = limits.statement_ms,
+    );
     let facts = db.fetch(prepare).await.map_err(failed)?.ok_or(NO_RESULT)?;
     let facts: Facts = serde_json::from_str(&facts).or(Err(NO_RESULT))?;
     if facts.has_row_locks && facts.is_first_fence {
@@ -86,8 +117,9 @@ pub(super) async fn fence(
     }
 
     let shares_lock = resource.is_shared && has_entered;
-    db.fetch(open_statement(resource, lead, &limits, shares_lock, tables)).await.map_err(failed)?;
+    db.fetch(open_statement(resource, lead, limits, shares_lock, tables)).await.map_err(failed)?;
 
+    let mut known = None;
     if tables == Tables::New {
         let created =
             db.fetch(include_str!("postgres/creator.sql").into()).await.map_err(failed)?;
@@ -99,6 +131,7 @@ pub(super) async fn fence(
         }
     } else if facts.has_tables && facts.is_first_fence {
         // A later fence may see tables that its own transaction has created.
+        known = facts.fence_key();
         fences.databases().record(facts.place, &resource.name, None);
     }
 
@@ -110,6 +143,10 @@ pub(super) async fn fence(
         if let Some(lines) = db.fetch(find).await.map_err(failed)? {
             record_blockers(lead, &lines);
         }
+    }
+
+    if let Some(known) = known {
+        fences.record_key(&resource.name, known);
     }
     Ok(())
 }
@@ -193,6 +230,7 @@ fn open_statement(
         statement_ms = limits.statement_ms,
         idle_ms = limits.idle_ms,
         grace_ms = limits.grace_ms,
+        waited_ms = limits.waited_ms,
         wait_max_name = "wait_max",
         is_prepared = true,
         // These two are off, as they need control of the transaction's end and of its beginning.
@@ -218,6 +256,10 @@ fn classify(error: BoxError, resource: &FencedResource, lead: &Leadership) -> Fe
         ),
     ];
 
+    if mentions(&error, "SAVEPOINT can only be used in transaction blocks") {
+        return NO_TRANSACTION;
+    }
+
     match known.into_iter().find(|(code, _)| mentions(&error, &format!("hustings.fence={code}"))) {
         Some((_, known)) => known,
         None => FenceError::Database(error),
@@ -236,6 +278,12 @@ fn warn_of_row_locks(resource: &FencedResource, site: &CallSite) {
     WARNING.log(site, &text);
 }
 
+impl Facts {
+    fn fence_key(&self) -> Option<FenceKey> {
+        Some(FenceKey { table: self.place.table?, key: self.key.as_ref()?.parse().ok()? })
+    }
+}
+
 impl Limits {
     fn of(resource: &FencedResource, lead: &Leadership) -> Result<Limits, FenceError> {
         let tolerance = lead.session.lease.tolerated_pause.max(TOLERANCE_RECOMMENDED);
@@ -250,6 +298,11 @@ impl Limits {
         }
 
         let grace_ms = wait_ms / 2;
-        Ok(Limits { statement_ms: wait_ms + pause_ms, idle_ms: grace_ms + pause_ms, grace_ms })
+        Ok(Limits {
+            statement_ms: wait_ms + pause_ms,
+            idle_ms: grace_ms + pause_ms,
+            grace_ms,
+            waited_ms: 0,
+        })
     }
 }

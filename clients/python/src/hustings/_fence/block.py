@@ -2,8 +2,8 @@
 
 This module decides who commits it, what is retried, and what a failure undoes.
 
-The *mark* is a savepoint that is set right after the fence is taken. If it is gone when the block
-ends, the block has ended or failed the transaction, and the fence no longer holds.
+The *mark* is a savepoint that is set together with the fence. If it is gone when the block ends,
+the block has ended or failed the transaction, and the fence no longer holds.
 """
 
 import asyncio
@@ -15,14 +15,12 @@ from collections.abc import AsyncIterator
 
 from .._errors import HustingsError, log
 from . import sql
-from .claim import WAITS, Claim, FenceRefused, FirstUse
-from .driver import Driver, State, broken_error, sqlstate
-from .limits import TIMED_OUT, explaining_disconnects, explaining_timeouts, is_disconnect
+from .claim import TIMED_OUT, WAITS, Claim, FenceRefused, Restart
+from .driver import Driver, State, broken_error, checking_mark, sqlstate
+from .limits import explaining_disconnects, explaining_timeouts, is_disconnect
 
 # A failure to serialize, and a deadlock.
 _CONFLICTS = ("40001", "40P01")
-# No transaction, a failed transaction, and no such savepoint.
-_MARK_IS_GONE = ("25P01", "25P02", "3B001")
 
 
 @dataclasses.dataclass
@@ -32,6 +30,7 @@ class _Use:
     owner: object
     claim: Claim
     open_blocks: int = 0
+    has_nested: bool = False
     # The failure of a nested block's fence. The outer block raises it, even if it was caught.
     failure: BaseException | None = None
 
@@ -71,8 +70,15 @@ async def transaction(driver: Driver, claim: Claim) -> AsyncIterator[None]:
         # A shared block's last statement notices a lost fence without a savepoint.
         has_mark = state is not State.IDLE or not _is_deferred(driver, claim)
         async with await _begin(driver, claim, state), explaining_disconnects(driver, claim):
-            async with _body(driver, state, use, has_mark):
+            began = time.monotonic()
+            async with _body(driver, state, use, has_mark and not claim.is_marked):
                 yield
+
+            # Only a round trip of its own tells the mark from a nested block's, and the idle limit
+            # from a failed commit.
+            is_simple = not use.has_nested and time.monotonic() - began < claim.idle_max
+            if claim.is_marked and has_mark and is_simple:
+                has_mark = not (claim.sees_mark(driver) or driver.check_at_commit(sql.RELEASE))
             await _verify(driver, claim, use, has_mark)
 
 
@@ -122,7 +128,9 @@ async def _begin(driver: Driver, claim: Claim, state: State) -> contextlib.Async
                 await stack.enter_async_context(driver.transaction())
                 # Early tries fail if their snapshot misses a block that they have waited for. A
                 # busy job could outdate each new snapshot, so later tries accept an older one.
-                await claim.open(driver, is_new=is_new, rewrites=is_new and retries.is_early())
+                rewrites = is_new and retries.is_early()
+                if not await claim.take_short_path(driver, is_new=is_new, rewrites=rewrites):
+                    await claim.open(driver, is_new=is_new, rewrites=rewrites)
                 return stack.pop_all()
         except Exception as error:
             if not is_new or not retries.allows(error):
@@ -141,7 +149,7 @@ class _Retries:
         return time.monotonic() < self._deadline
 
     def allows(self, error: Exception) -> bool:
-        if isinstance(error, FirstUse):
+        if isinstance(error, Restart):
             return True
 
         # An early timeout is the session's own.
@@ -159,9 +167,14 @@ async def _join(driver: Driver, claim: Claim, use: _Use) -> AsyncIterator[None]:
     is_outermost = not use.open_blocks
     if is_outermost:
         driver.refuse_savepoint()
+    else:
+        use.has_nested = True
 
     async with _failing_transaction(driver, use):
-        await claim.open(driver, is_new=False)
+        # The check for a savepoint around a shared block needs what only the long path records.
+        may_be_short = is_outermost and not claim.is_shared
+        if not (may_be_short and await claim.take_short_path(driver, is_new=False)):
+            await claim.open(driver, is_new=False)
     if is_outermost and not claim.is_shared:
         await claim.verify_no_savepoint(driver)
 
@@ -225,15 +238,11 @@ async def _verify(driver: Driver, claim: Claim, use: _Use, has_mark: bool = True
     if use.failure is not None:
         raise use.failure if isinstance(use.failure, Exception) else broken_error()
 
-    try:
+    with checking_mark():
         if has_mark:
             await driver.execute(sql.RELEASE)
         if _is_deferred(driver, claim):
             await claim.close(driver)
-    except Exception as error:
-        if sqlstate(error) in _MARK_IS_GONE or "no such savepoint" in str(error):
-            raise broken_error() from error
-        raise
     claim.confirm_lease()
 
 

@@ -9,6 +9,7 @@ import contextlib
 import functools
 import os
 import re
+import time
 from collections.abc import Iterator
 
 from .._errors import HustingsError, explain, log
@@ -18,11 +19,15 @@ from . import sql
 from .driver import Driver, broken_error, savepoint_error, sqlstate
 from .entries import entries_of
 from .identity import identity_of
+from .short import short_path
 from .tables import Facts
 
 # A transaction waits for the resource this many times as long as a statement may take.
 WAITS = 3
 _NO_TABLE = "42P01"
+# Those of statement_timeout and lock_timeout.
+TIMED_OUT = "57014"
+LOCK_TIMED_OUT = "55P03"
 _TOLERANCE_DEFAULT = 2
 _OUTDATED = (
     "a newer leader has written, or the token is implausible. If this cluster is new, reset the "
@@ -57,11 +62,11 @@ class FenceRefused(HustingsError):
     """A newer leader or another group has the resource. Let it propagate out of the work."""
 
 
-class FirstUse(Exception):
-    """The fence's tables are missing, or are not those that this attempt has entered.
+class Restart(Exception):
+    """The caller must roll back, and open the claim again in a new transaction.
 
-    The caller tries again in a new transaction, in which the claim tells a first use from a loss
-    of the tables.
+    A first try has timed out, or has missed the tables that this attempt has entered. The second
+    waits longer, and tells a first use from a loss of the tables.
     """
 
 
@@ -74,15 +79,17 @@ class Claim:
         shared: bool = False,
         *,
         is_enter: bool = False,
-        keeps_role: bool = False,
     ) -> None:
-        """`keeps_role`: the block is known to change neither its role nor its search path."""
         self.resource = resource
         self.is_shared = shared
         self._is_enter = is_enter
-        self._keeps_role = keeps_role
+        # The short path has set the block's mark.
+        self.is_marked = False
+        self._is_mark_reported = False
+        self._is_short = False
+        # The seconds for which the short path has waited, once it has been tried.
+        self._waited: float | None = None
         self._misses_tables = False
-        self._has_missed_share = False
         # The id of the `raft_fence` that this call uses, if that is not on the search path.
         self._entered_table = 0
         self._facts: Facts | None = None
@@ -124,6 +131,7 @@ class Claim:
         """Call it once `enter` has committed."""
         if self._facts is not None:
             self._entries.databases.record(self._facts, self.resource)
+            self._entries.record_key(self.resource, self._facts)
 
     async def create_tables(self, driver: Driver) -> None:
         """Serves `enter` in SQLite and in a test case, whose transactions never create them."""
@@ -132,6 +140,43 @@ class Claim:
             await driver.execute(sql.TABLE)
             await driver.execute(sql.GROUP_TABLE)
             log.info(_CREATED, self.resource)
+
+    async def take_short_path(
+        self, driver: Driver, *, is_new: bool, rewrites: bool = False
+    ) -> bool:
+        """Like `open`, for a token that is stored already. If it returns false, call `open`."""
+        known = self._entries.key_of(self.resource)
+        is_possible = self._group_keys and driver.joins_statements and driver.has_advisory_locks()
+        if known is None or self._waited is not None or not is_possible:
+            return False
+
+        identity = (self._token, tuple(self._group_keys), self._stamp)
+        path = short_path(self.resource, *known, *identity, self.is_shared, *self._limits_ms())
+        statements = [path.late_locks] if self.is_shared else []
+
+        # Only a new transaction can be restarted after an error, so no other waits here.
+        if is_new and not self._entries.has_missed_path:
+            statements.insert(0, path.limits)
+        else:
+            has_turn = await driver.fetch(path.ready)
+            if has_turn is None or (has_turn != "true" and not is_new):
+                return False
+
+        marks = is_new and (driver.undoes_blocks or not self.is_shared)
+        if marks:
+            self._is_mark_reported = driver.reported_mark() == "off"
+            statements.append(sql.REPORTED_MARK)
+        statements.append(path.rewrite if rewrites and not self.is_shared else path.select)
+
+        if await self._run_short_path(driver, "; ".join(statements), is_new) != path.rows:
+            return False
+        self._is_short, self.is_marked = True, marks
+        self.confirm_lease()
+        return True
+
+    def sees_mark(self, driver: Driver) -> bool:
+        """Whether the server's reports prove that the block has neither ended nor failed."""
+        return self._is_mark_reported and driver.reported_mark() == "on"
 
     async def open(self, driver: Driver, *, is_new: bool, rewrites: bool = False) -> None:
         """Locks the resource until the transaction ends, and stores the token or refuses it.
@@ -144,16 +189,7 @@ class Claim:
             self.confirm_lease()
             return
 
-        creates = False
-        if not is_new or self._misses_tables:
-            creates = await self._prepare(driver)
-        elif not self.is_shared or self._entries.has_missed_path:
-            if not await self._prepare_at_once(driver):
-                creates = await self._prepare(driver)
-        elif await self._share_at_once(driver):
-            self.confirm_lease()
-            return
-
+        creates = await self._prepare(driver)
         async with self._entering(driver):
             statement = self._opening(rewrites, creates)
             if is_new and self.is_shared and driver.undoes_blocks:
@@ -165,13 +201,16 @@ class Claim:
             self._log_creation()
         if creates and self._is_enter:
             self._facts = Facts.parse(await driver.fetch(self._fill(sql.PREPARE)))
+        if self._facts is not None and self._facts.has_tables:
+            self._entries.record_key(self.resource, self._facts)
         self.confirm_lease()
 
     async def close(self, driver: Driver) -> None:
         """Checks a shared block's token again, and holds it until the commit."""
-        # Without restoring the role and the search path, the check takes half the server's time.
-        is_in_scope = self._keeps_role and not self._entered_table
-        if not (is_in_scope and await self._holds(driver, sql.CLOSE)):
+        if self._is_short:
+            with self._refusing():
+                await driver.execute(sql.TAKE_LATE_LOCKS)
+        else:
             await self._check_after_block(driver, sql.CLOSE)
 
     async def verify_no_savepoint(self, driver: Driver) -> None:
@@ -208,12 +247,13 @@ class Claim:
         if facts.has_row_locks and facts.is_first_fence:
             _warn_of_row_locks(self.resource, self._lease.job if self._lease else None)
 
-        schemas = self._entered_schemas(facts)
-        if self._has_missed_share and not schemas:
-            # The attempt has entered a resource of this name in another database.
-            self._entries.forget(self.resource)
         if facts.has_tables:
             return False
+
+        schemas = self._entered_schemas(facts)
+        if not schemas:
+            # The attempt may have entered a resource of this name in another database.
+            self._entries.forget(self.resource)
 
         if schemas and not self._is_enter:
             databases = self._entries.databases
@@ -231,14 +271,6 @@ class Claim:
         if self.is_shared and facts.schema in schemas:
             raise self._refusal(_REFUSALS["no_tables"])
         return True
-
-    async def _prepare_at_once(self, driver: Driver) -> bool:
-        """Prepares without fetching the facts. Returns whether the search path has the tables."""
-        if await driver.execute(f"{self._fill(sql.PREPARE)} WHERE {sql.HAS_TABLES}") == 1:
-            return True
-
-        self._has_missed_share = self.is_shared
-        return False
 
     def _entered_schemas(self, facts: Facts) -> set[str]:
         return {it.schema for it in self._entries.databases.entries(facts, self._earlier_entries)}
@@ -282,19 +314,22 @@ class Claim:
         with self._refusing():
             await driver.execute(self._fill(sql.AFTER_BLOCK, check=self._fill(check)))
 
-    async def _share_at_once(self, driver: Driver) -> bool:
-        """Tries to open a shared block with one cheap statement. Returns whether that worked."""
-        if driver.undoes_blocks or not self._entries.has_entered(self.resource):
-            return False
-
+    async def _run_short_path(self, driver: Driver, statements: str, is_new: bool) -> int:
+        began = time.monotonic()
         try:
-            return await driver.execute(self._fill(sql.SHARE)) == 1
+            rows = await driver.execute_joined(statements)
         except Exception as error:
-            if sqlstate(error) != _NO_TABLE:
+            code = sqlstate(error)
+            has_timed_out = code in (TIMED_OUT, LOCK_TIMED_OUT) and "user request" not in str(error)
+            if not is_new or not (has_timed_out or code == _NO_TABLE):
                 raise
 
-        self._has_missed_share = self._misses_tables = True
-        raise FirstUse
+            self._misses_tables = code == _NO_TABLE
+            self._waited = time.monotonic() - began
+            raise Restart from None
+
+        self._waited = time.monotonic() - began
+        return rows
 
     def _entering(self, driver: Driver) -> contextlib.AbstractAsyncContextManager[None]:
         patience = self.statement_max if self.is_shared else 0
@@ -313,20 +348,25 @@ class Claim:
             may_create=creates,
             needs_row=self._needs_row(),
             entered_table=self._entered_table,
+            waited_ms=round(1000 * (self._waited or 0)),
             wait_max_name="wait_max",
         )
 
-    def _fill(self, template: str, **values: object) -> str:
+    def _limits_ms(self) -> tuple[int, int]:
+        """Returns the limits of a statement and of the idle time."""
         if not 0.002 <= self.wait_max <= 86_400:
             raise ValueError(f"wait_max is {self.wait_max!r}: pass seconds, from 0.002 to 86400")
+        return round(1000 * self.statement_max), round(1000 * self.idle_max)
 
+    def _fill(self, template: str, **values: object) -> str:
+        statement_ms, idle_ms = self._limits_ms()
         return template.format(
             resource_hex=self.resource.encode().hex(),
             token=self._token,
             stamp="NULL" if self._stamp is None else self._stamp,
             group_keys=", ".join(map(str, self._group_keys)),
-            statement_ms=round(1000 * self.statement_max),
-            idle_ms=round(1000 * self.idle_max),
+            statement_ms=statement_ms,
+            idle_ms=idle_ms,
             grace_ms=round(500 * self.wait_max),
             **values,
         )
@@ -359,7 +399,7 @@ class Claim:
     def _error_of(self, code: str) -> Exception | None:
         if code == "no_tables" and self._facts is None:
             self._misses_tables = True
-            return FirstUse()
+            return Restart()
         if code in _REFUSALS:
             return self._refusal(_REFUSALS[code])
         if code == "upgrade":

@@ -12,7 +12,7 @@ from django.db.transaction import atomic  # type: ignore[import-untyped]
 from django.utils.connection import ConnectionProxy  # type: ignore[import-untyped]
 
 from .._errors import HustingsError
-from . import sql
+from . import libpq, sql
 from .block import is_in_block, open_claim
 from .driver import Driver, State, broken_error, first_text, savepoint_error
 
@@ -46,6 +46,13 @@ class Django(Driver):
         with self.db.cursor() as cursor:
             cursor.execute(re.sub(r"\$\d", "(%s)", statement), parameters or None)
             return int(cursor.rowcount)
+
+    async def execute_joined(self, statements: str) -> int:
+        with self.db.wrap_database_errors:
+            return await libpq.execute_joined(self.db.connection, statements)
+
+    def reported_mark(self) -> str | None:
+        return self.db.connection and libpq.reported_mark(self.db.connection)
 
     async def fetch(self, statement: str) -> str | None:
         with self.db.cursor() as cursor:

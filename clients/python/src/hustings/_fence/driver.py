@@ -7,11 +7,14 @@ runs them without an event loop.
 import abc
 import contextlib
 import enum
-from collections.abc import AsyncIterator, Callable, Coroutine
+from collections.abc import AsyncIterator, Callable, Coroutine, Iterator
 from contextlib import AbstractAsyncContextManager
 from typing import Any, cast
 
 from .._errors import HustingsError
+
+# No transaction, a failed transaction, no such savepoint, and no such cursor.
+_MARK_IS_GONE = ("25P01", "25P02", "3B001", "34000")
 
 
 class State(enum.Enum):
@@ -32,6 +35,8 @@ class Driver(abc.ABC):
     reconnects = False
     # Whether `guard` may roll back to the block's savepoint.
     undoes_blocks = False
+    # Whether it has `execute_joined`.
+    joins_statements = True
 
     def __init__(self, db: Any) -> None:
         self.db = db
@@ -78,6 +83,18 @@ class Driver(abc.ABC):
             await self.execute(statement)
         return result
 
+    async def execute_joined(self, statements: str) -> int:
+        """Runs statements of PostgreSQL in one round trip, and returns the last one's rows."""
+        return await self.execute(statements)
+
+    def reported_mark(self) -> str | None:
+        """Returns the value of `sql.REPORTED_SETTING`, or None if a statement may have failed."""
+        return None
+
+    def check_at_commit(self, statement: str) -> bool:
+        """Has `transaction` send the statement with its commit. Returns whether it can."""
+        return False
+
     def has_advisory_locks(self) -> bool:
         # In a test case, the limits would outlast the block, and end the connection of a slow test.
         return self.is_postgres and not self.is_in_test_case()
@@ -112,6 +129,17 @@ def broken_error() -> HustingsError:
         "the fenced transaction was ended or has failed inside the block. Do not commit or roll "
         "back there, and catch a database error only around a savepoint"
     )
+
+
+@contextlib.contextmanager
+def checking_mark() -> Iterator[None]:
+    """Converts the error of a statement that finds the fenced transaction ended or failed."""
+    try:
+        yield
+    except Exception as error:
+        if sqlstate(error) in _MARK_IS_GONE or "no such savepoint" in str(error):
+            raise broken_error() from error
+        raise
 
 
 def sqlstate(error: BaseException) -> object:

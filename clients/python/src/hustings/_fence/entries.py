@@ -8,7 +8,7 @@ from collections.abc import AsyncIterator
 from .._lease import Lease
 from . import sql
 from .driver import Driver
-from .tables import EnteredDatabases
+from .tables import EnteredDatabases, Facts
 
 # Forgetting a resource only costs another entry.
 _ENTERED_MAX = 10_000
@@ -19,14 +19,22 @@ class Entries:
         self.databases = EnteredDatabases()
         # A first try has failed on the server, which logs that, because its search path has no fence.
         self.has_missed_path = False
-        self._entered: set[str] = set()
+        # For each resource, the table's id and the key of the locks, where it was last fenced.
+        self._entered: dict[str, tuple[int, int] | None] = {}
         self._entering: dict[str, Driver] = {}
 
     def has_entered(self, resource: str) -> bool:
         return resource in self._entered
 
     def forget(self, resource: str) -> None:
-        self._entered.discard(resource)
+        self._entered.pop(resource, None)
+
+    def key_of(self, resource: str) -> tuple[int, int] | None:
+        return self._entered.get(resource)
+
+    def record_key(self, resource: str, facts: Facts) -> None:
+        if facts.table and facts.key and self.has_entered(resource):
+            self._entered[resource] = (facts.table, int(facts.key))
 
     @contextlib.asynccontextmanager
     async def entering(self, resource: str, driver: Driver, patience: float) -> AsyncIterator[None]:
@@ -43,7 +51,7 @@ class Entries:
 
             if len(self._entered) >= _ENTERED_MAX:
                 self._entered.clear()
-            self._entered.add(resource)
+            self._entered.setdefault(resource)
         finally:
             if self._entering.get(resource) is driver:
                 del self._entering[resource]

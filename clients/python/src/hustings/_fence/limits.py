@@ -11,13 +11,10 @@ from collections.abc import AsyncIterator
 
 from .._errors import HustingsError, explain
 from .._lease import Blocker
-from .claim import Claim
+from .claim import LOCK_TIMED_OUT, TIMED_OUT, Claim
 from .driver import Driver, State, sqlstate
 
-# The SQLSTATEs of statement_timeout, lock_timeout, idle_in_transaction_session_timeout and
-# pg_terminate_backend.
-TIMED_OUT = "57014"
-_LOCK_TIMED_OUT = "55P03"
+# The SQLSTATEs of idle_in_transaction_session_timeout and pg_terminate_backend.
 _IDLE_TIMED_OUT = "25P03"
 _TERMINATED = "57P01"
 _LAG_INTERVAL = 0.02
@@ -141,7 +138,7 @@ async def _explain_timeout(error: Exception, driver: Driver, claim: Claim) -> No
 
 def name_blocker(error: Exception, blockers: list[Blocker]) -> None:
     """Explains the timeout of a statement outside a block, if `enter` saw locks on its table."""
-    has_timed_out = sqlstate(error) in (TIMED_OUT, _LOCK_TIMED_OUT)
+    has_timed_out = sqlstate(error) in (TIMED_OUT, LOCK_TIMED_OUT)
     if has_timed_out and (blocker := _blocker_of(error, blockers)):
         explain(error, f"seen at the fence: {blocker}")
 

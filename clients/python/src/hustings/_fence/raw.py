@@ -1,15 +1,15 @@
 """The drivers for plain connections of sqlite3, psycopg and asyncpg."""
 
 import contextlib
-import inspect
 import sys
 from collections.abc import AsyncIterator, Callable
 from contextlib import AbstractAsyncContextManager
 from typing import Any
 
 from .._errors import HustingsError
-from . import sql
-from .driver import Driver, State, first_text
+from . import libpq, sql
+from .driver import Driver, State, checking_mark, first_text
+from .libpq import result_of
 
 # The ids of the sqlite3 connections that a failed fence has made read-only.
 _read_only: set[int] = set()
@@ -84,6 +84,7 @@ class _Postgres(Driver):
 
 class Asyncpg(_Postgres):
     is_async = True
+    _check: str | None = None
 
     async def state(self) -> State:
         if self.db.is_in_transaction():
@@ -119,11 +120,24 @@ class Asyncpg(_Postgres):
 
         try:
             yield
+            if self._check is not None:
+                with checking_mark():
+                    await self.db.execute(f"{self._check}; COMMIT")
         except BaseException:
             with contextlib.suppress(Exception):
                 await transaction.rollback()
             raise
-        await transaction.commit()
+
+        if self._check is None:
+            await transaction.commit()
+        else:
+            # This is all that `commit` does, apart from its round trip.
+            transaction._connection._top_xact = None
+
+    def check_at_commit(self, statement: str) -> bool:
+        # asyncpg does not show whether a transaction has failed, so it has no `reported_mark`.
+        self._check = statement
+        return True
 
     def timing(self, record: Callable[[float], None]) -> AbstractAsyncContextManager[None] | None:
         # asyncpg 0.29 added it.
@@ -167,18 +181,31 @@ class Psycopg(_Postgres):
 
     async def fetch(self, statement: str) -> str | None:
         cursor = await self._send(statement, ())
-        return first_text(await _result(cursor.fetchone()))
+        return first_text(await result_of(cursor.fetchone()))
 
     async def commit_at_once(self, query: str, statement: str) -> str | None:
         if self.db.autocommit and not self.db.pgconn.pipeline_status:
             return await self.fetch(f"{query}; {statement}")
         return await super().commit_at_once(query, statement)
 
+    async def execute_joined(self, statements: str) -> int:
+        if not self.db.pgconn.pipeline_status:
+            return await libpq.execute_joined(self.db, statements)
+
+        # A pipeline takes one statement at a time, and sends them together.
+        *earlier, last = statements.split(";")
+        for statement in earlier:
+            await result_of(self._cursor(self.db).execute(statement, prepare=False))
+        return await self.execute(last)
+
+    def reported_mark(self) -> str | None:
+        return None if self.db.pgconn.pipeline_status else libpq.reported_mark(self.db)
+
     async def _send(self, statement: str, parameters: tuple[object, ...]) -> Any:
         cursor = self._cursor(self.db, row_factory=sys.modules["psycopg"].rows.tuple_row)
         try:
             # Preparing takes a round trip, and the text changes with each token and resource.
-            await _result(cursor.execute(statement, parameters, prepare=False))
+            await result_of(cursor.execute(statement, parameters, prepare=False))
         finally:
             await self._sync_pipeline()
         return cursor
@@ -191,7 +218,7 @@ class Psycopg(_Postgres):
                     await stack.enter_async_context(_entered(self.db.transaction()))
                 except BaseException:
                     # As in asyncpg, a cancelled BEGIN leaves a transaction that nobody commits.
-                    await _result(self.db.close())
+                    await result_of(self.db.close())
                     raise
                 yield
             return
@@ -200,11 +227,11 @@ class Psycopg(_Postgres):
             yield
         except BaseException:
             try:
-                await _result(self.db.rollback())
+                await result_of(self.db.rollback())
             except Exception:  # noqa: BLE001 - the first error is the one to report
-                await _result(self.db.close())
+                await result_of(self.db.close())
             raise
-        await _result(self.db.commit())
+        await result_of(self.db.commit())
 
     @contextlib.asynccontextmanager
     async def guard(self, state: State) -> AsyncIterator[None]:
@@ -218,10 +245,6 @@ class Psycopg(_Postgres):
         if not self.db.closed and self.db.pgconn.pipeline_status:
             async with _entered(self.db.pipeline()):
                 pass
-
-
-async def _result(value: Any) -> Any:
-    return await value if inspect.isawaitable(value) else value
 
 
 @contextlib.asynccontextmanager

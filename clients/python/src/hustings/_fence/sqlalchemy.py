@@ -12,7 +12,9 @@ from sqlalchemy.exc import UnboundExecutionError
 from sqlalchemy.orm import SessionTransactionOrigin
 
 from .._errors import HustingsError
+from . import libpq, sql
 from .driver import Driver, State, broken_error, finish, first_text, savepoint_error
+from .raw import Asyncpg
 
 _ONE_ENGINE = (
     "a fence protects one database, and this session has several binds or no default one. "
@@ -30,6 +32,9 @@ class ConnectionDriver(Driver):
             raise TypeError(f"db uses {dialect}: the fence needs PostgreSQL or SQLite")
         self.is_postgres = dialect == "postgresql"
         self.is_async = self._bind().dialect.is_async
+        self._is_asyncpg = self._bind().dialect.driver == "asyncpg"
+        self.joins_statements = self._is_asyncpg or "psycopg" in self._bind().dialect.driver
+        self._unfinished_statements = 0
 
     async def state(self) -> State:
         if not self.db.in_transaction():
@@ -45,6 +50,37 @@ class ConnectionDriver(Driver):
 
     async def fetch(self, statement: str) -> str | None:
         return first_text(self._send(statement, ()).first())
+
+    async def execute_joined(self, statements: str) -> int:
+        """SQLAlchemy would prepare the text, or return its first result, so this goes around it."""
+        connection = self._connection()
+        self._require_transaction(connection)
+        adapter = connection.connection.dbapi_connection
+
+        try:
+            if self._is_asyncpg:
+                return int(adapter.run_async(lambda _: _execute_with_asyncpg(adapter, statements)))
+            if self.is_async:
+                return int(adapter.run_async(lambda db: libpq.execute_joined(db, statements)))
+            return await libpq.execute_joined(adapter, statements)
+        except BaseException as error:
+            # This wraps the error, and discards the connection after a loss or a cancellation.
+            connection._handle_dbapi_exception(error, statements, None, None, None)
+            raise
+
+    def reported_mark(self) -> str | None:
+        connection = self._connection()
+        if connection.invalidated:
+            return None
+
+        db = connection.connection.driver_connection
+        if not self._is_asyncpg:
+            return libpq.reported_mark(db)
+
+        # asyncpg does not show whether a transaction has failed, so `timing` counts the statements.
+        if self._unfinished_statements or db.is_closed() or db._protocol._is_cancelling():
+            return None
+        return getattr(db.get_settings(), sql.REPORTED_SETTING, None)
 
     def _send(self, statement: str, parameters: tuple[object, ...]) -> Any:
         connection = self._connection()
@@ -91,6 +127,11 @@ class ConnectionDriver(Driver):
             # A statement that has failed gets no event for its end.
             end()
             started = time.monotonic()
+            self._unfinished_statements += 1
+
+        def succeed(*_: object) -> None:
+            self._unfinished_statements -= 1
+            end()
 
         def end(*_: object) -> None:
             nonlocal started
@@ -102,7 +143,7 @@ class ConnectionDriver(Driver):
         try:
             with (
                 _listening(connection, "before_cursor_execute", start),
-                _listening(connection, "after_cursor_execute", end),
+                _listening(connection, "after_cursor_execute", succeed),
             ):
                 yield
         finally:
@@ -231,6 +272,18 @@ class InGreenlet:
 
     async def __aexit__(self, *error: Any) -> Any:  # noqa: PYI036 - passed on as they are
         return await self._db.run_sync(lambda _: finish(self._scope.__aexit__(*error)))
+
+
+async def _execute_with_asyncpg(adapter: Any, statements: str) -> int:
+    """The adapter begins its transaction only before a statement of its own."""
+    if not adapter.driver_connection.is_in_transaction():
+        await adapter._start_transaction()
+
+    try:
+        return await Asyncpg(adapter.driver_connection).execute(statements)
+    except Exception as error:
+        adapter._handle_exception(error)
+        raise
 
 
 def _is_in_with(db: Any) -> bool:

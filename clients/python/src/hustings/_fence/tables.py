@@ -18,6 +18,8 @@ class Facts(NamedTuple):
     has_tables: bool
     # The id of `raft_fence`, which changes if that is dropped and created again.
     table: int | None
+    # The hash from which the advisory locks follow, in decimal.
+    key: str | None
     database: str
     schema: str
     server_started: float

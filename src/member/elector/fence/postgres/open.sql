@@ -1,4 +1,4 @@
--- Locks a resource and checks the token, or raises. docs/internals/fence.md explains the locks.
+-- The long path: locks a resource and checks the token, or raises. docs/internals/fence.md explains the locks.
 DO $$ DECLARE
   fenced text := convert_from(decode('{resource_hex}', 'hex'), 'UTF8');
   groups bigint[] := ARRAY[{group_keys}]::bigint[];
@@ -8,7 +8,10 @@ DO $$ DECLARE
   lock_timeout text := current_setting('lock_timeout');
   own_path text := current_setting('search_path');
   key bigint;
+  turn bigint;
   wanted bigint;
+  shares boolean;
+  slice_ms bigint;
   left_ms bigint;
   formers bigint;
   home text;
@@ -45,22 +48,33 @@ BEGIN
     RAISE USING MESSAGE = 'hustings.fence=' || 'upgrade';
   END IF;
 
-  -- The marker comes first, so that a successor also finds a session that still waits.
-  PERFORM pg_advisory_xact_lock_shared((~key) # {token});
-  FOREACH wanted IN ARRAY CASE WHEN {is_deferred} THEN ARRAY[~key] ELSE ARRAY[~key, key] END LOOP
-    WHILE NOT pg_try_advisory_xact_lock{lock_suffix}(wanted) LOOP
-      -- End the sessions that show a lower token, once their transactions are past the grace period.
-      -- After two such periods end them all, or a stream of short ones could hold the lock for ever.
-      PERFORM pg_stat_clear_snapshot();
-      SELECT count(CASE WHEN xact_start < clock_timestamp() - interval '{grace_ms}ms'
-        OR statement_timestamp() < clock_timestamp() - 2 * interval '{grace_ms}ms' THEN pg_terminate_backend(pid) ELSE false END)
-      INTO formers FROM pg_stat_activity
-      WHERE datname = current_database() AND xact_start IS NOT NULL AND pid <> pg_backend_pid() AND pid IN (
-        SELECT pid FROM pg_locks, LATERAL (SELECT (classid::bigint << 32 | objid::bigint) # wanted AS held) AS decoded
-        WHERE locktype = 'advisory' AND objsubid = 1 GROUP BY pid
-        HAVING bool_or(held = 0) AND bool_or(held BETWEEN greatest(1, {token} - 274877906944) AND {token} - 1));
+  -- The turn comes first. It is also the marker by which a successor finds a session that still waits.
+  turn := (~key) # {token};
+  FOREACH wanted IN ARRAY CASE WHEN {is_deferred} THEN ARRAY[turn, ~key] ELSE ARRAY[turn, ~key, key] END LOOP
+    shares := wanted = turn OR '{lock_suffix}' <> '';
+    WHILE NOT CASE WHEN shares THEN pg_try_advisory_xact_lock_shared(wanted) ELSE pg_try_advisory_xact_lock(wanted) END LOOP
+      -- A wait that times out loses its place in the queue, so it is brief only if a session may have to be ended.
+      IF wanted = turn THEN
+        slice_ms := NULL;
+      ELSIF wanted <> key AND clock_timestamp() < statement_timestamp() + interval '{grace_ms}ms'
+        AND EXISTS (SELECT FROM raft_fence WHERE resource = fenced AND newest = {token}) THEN
+        -- Once the token is stored, the holder is almost always one of its own writers.
+        slice_ms := {grace_ms};
+      ELSE
+        -- End the sessions that show a lower token, once their transactions are past the grace period.
+        -- After two such periods end them all, or a stream of short ones could hold the lock for ever.
+        PERFORM pg_stat_clear_snapshot();
+        SELECT count(CASE WHEN xact_start < clock_timestamp() - interval '{grace_ms}ms'
+          OR statement_timestamp() < clock_timestamp() - 2 * interval '{grace_ms}ms' THEN pg_terminate_backend(pid) ELSE false END)
+        INTO formers FROM pg_stat_activity
+        WHERE datname = current_database() AND xact_start IS NOT NULL AND pid <> pg_backend_pid() AND pid IN (
+          SELECT pid FROM pg_locks, LATERAL (SELECT (classid::bigint << 32 | objid::bigint) # wanted AS held) AS decoded
+          WHERE locktype = 'advisory' AND objsubid = 1 GROUP BY pid
+          HAVING bool_or(held = 0) AND bool_or(held BETWEEN greatest(1, {token} - 274877906944) AND {token} - 1));
+        slice_ms := CASE WHEN formers > 0 OR wanted = key THEN 250 END;
+      END IF;
 
-      left_ms := 3 * {statement_ms} - 1000 * extract(epoch FROM clock_timestamp() - statement_timestamp());
+      left_ms := 3 * {statement_ms} - {waited_ms} - 1000 * extract(epoch FROM clock_timestamp() - statement_timestamp());
       IF left_ms < 1 THEN
         RAISE query_canceled USING MESSAGE = concat('the fence of ', quote_literal(fenced), ' is held by ', coalesce((
           SELECT concat('session ', pid, ' (' || state || ')', '. If that is stuck, run SELECT pg_terminate_backend(', pid, ')')
@@ -70,20 +84,21 @@ BEGIN
           ORDER BY xact_start LIMIT 1), 'others'), '. Keep blocks short, make them shared, or raise {wait_max_name}');
       END IF;
 
-      -- A wait that times out loses its place in the queue, so it is brief only if a session may have to be ended.
       BEGIN
-        PERFORM set_config('lock_timeout', least(left_ms, CASE WHEN formers > 0 OR wanted = key THEN 250 END)::text, true);
-        PERFORM pg_advisory_xact_lock{lock_suffix}(wanted);
+        PERFORM set_config('lock_timeout', least(left_ms, slice_ms)::text, true);
+        PERFORM CASE WHEN shares THEN pg_advisory_xact_lock_shared(wanted) ELSE pg_advisory_xact_lock(wanted) END;
         PERFORM set_config('lock_timeout', (4 * {statement_ms} + 500)::text, true);
       EXCEPTION WHEN lock_not_available THEN
       END;
 
       -- A successor that uses the SQL recipe ends one holder at each try, and only then asks for `key`.
-      -- Let it go first, or a queue of frozen writers could use up its tries.
-      PERFORM pg_stat_clear_snapshot();
-      PERFORM pg_sleep(0.2) WHERE wanted <> key AND EXISTS (SELECT FROM pg_stat_activity
-        WHERE datname = current_database() AND state = 'active' AND wait_event_type IS DISTINCT FROM 'Lock'
-          AND query ~ '^SELECT[^A-Z]+CASE WHEN current_setting..transaction_timeout');
+      -- Let it go first, or a queue of frozen writers could use up its tries. It ends none under 1 s old.
+      IF wanted <> key AND clock_timestamp() > statement_timestamp() + interval '1s' THEN
+        PERFORM pg_stat_clear_snapshot();
+        PERFORM pg_sleep(0.2) WHERE EXISTS (SELECT FROM pg_stat_activity
+          WHERE datname = current_database() AND state = 'active' AND wait_event_type IS DISTINCT FROM 'Lock'
+            AND query ~ '^SELECT[^A-Z]+CASE WHEN current_setting..transaction_timeout');
+      END IF;
     END LOOP;
   END LOOP;
 
