@@ -123,7 +123,9 @@ class Proxy:
     def _forward_answers(
         self, client: socket.socket, server: socket.socket, asked: threading.Event
     ) -> None:
-        with contextlib.suppress(OSError), client, server:
+        with contextlib.suppress(OSError), client, server, contextlib.ExitStack() as stack:
+            # A close alone would not reach the client while the other thread reads its socket.
+            stack.callback(client.shutdown, socket.SHUT_RDWR)
             while data := server.recv(1 << 20):
                 if asked.is_set():
                     time.sleep(self._delay)

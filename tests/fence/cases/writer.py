@@ -27,7 +27,6 @@ import subprocess
 import sys
 import tempfile
 import threading
-import time
 from pathlib import Path
 from typing import Any
 
@@ -70,6 +69,7 @@ class Writer:
         is_volatile: bool | None = None,
         bootstrap: str = "",
         is_released: bool = False,
+        program: list[str] | None = None,
     ) -> None:
         self.driver = driver
         self.token = token
@@ -84,7 +84,7 @@ class Writer:
         is_released |= driver == RELEASE
         clients = clients_of(is_released)
         self._process: Any = subprocess.Popen(
-            [*_program(driver, is_released), driver, url, str(token), bootstrap],
+            [*(program or _program(driver, is_released)), driver, url, str(token), bootstrap],
             cwd=self._folder.name,
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
@@ -103,6 +103,10 @@ class Writer:
         insert = f"INSERT INTO writes VALUES ({self.token}, {attempt})"
         return self._send("write", steps=[insert, *steps], attempt=attempt, **options)
 
+    def repeat(self, *steps: str, **options: object) -> Call:
+        """Repeats a transaction of just these steps, until its connection is closed."""
+        return self._send("write", steps=steps, times=2**31, **options)
+
     def retry(self) -> None:
         self._send("retry").result()
         self.attempt += 1
@@ -115,10 +119,6 @@ class Writer:
 
     def resume(self) -> None:
         self._process.send_signal(signal.SIGCONT)
-
-    def cpu_seconds(self) -> float:
-        """Reads Linux's CPU clock of the process."""
-        return time.clock_gettime(~self._process.pid << 3 | 2)
 
     def log(self) -> str:
         self._log.seek(0)
