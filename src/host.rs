@@ -1,4 +1,5 @@
-//! What a member needs from its machine: a clock, a disk, and a log that cannot block.
+//! What a member needs from its machine: a clock, a disk, a log that cannot block, and the masking
+//! of its environment's secrets.
 //!
 //! It may import `raft`.
 //!
@@ -6,9 +7,11 @@
 
 pub mod clock;
 pub(crate) mod debug;
+pub(crate) mod error_text;
 pub(crate) mod heap;
 pub mod logging;
 pub(crate) mod panics;
 pub(crate) mod private_files;
+pub(crate) mod secrets;
 pub mod storage;
 pub(crate) mod sync;

@@ -89,6 +89,17 @@ def test_no_record_of_a_failure_has_a_token(lab, collector, fail):
 
 
 @pytest.mark.parametrize("fail", [fail_job, fail_work])
+def test_no_record_of_a_failure_has_a_secret_of_the_environment(lab, collector, fail):
+    variables, bodies = collector
+    variables = {**variables, "API_KEY": "hunter2Zq7Xw2Lp\n", "REGION": "europe-north-1"}
+    error = "europe-north-1 refuses b'hunter2Zq7Xw2Lp\\n'"
+
+    for place, read in records_of(lab, (variables, bodies), fail, error).items():
+        wait_until(lambda read=read: b"europe-north-1 refuses" in read(), f"it is in {place}")
+        assert b"hunter" not in read(), place
+
+
+@pytest.mark.parametrize("fail", [fail_job, fail_work])
 @pytest.mark.parametrize("case", ERRORS)
 def test_no_record_of_a_failure_has_the_password(lab, collector, fail, case):
     for place, read in records_of(lab, collector, fail, ERRORS[case]).items():

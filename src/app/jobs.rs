@@ -38,9 +38,9 @@ pub use plan::JobError;
 pub(in crate::app) use requests::require_job;
 pub use requests::{Admission, RequestGuard, Requests};
 
+use crate::host::error_text;
 use crate::member::elector::{BoxError, Elector, Leadership};
 use crate::raft::message::STATUS_LEN_MAX;
-use crate::raft::types::error_text;
 use plan::Plan;
 
 type WorkFuture = Pin<Box<dyn Future<Output = Result<(), BoxError>> + Send>>;

@@ -13,7 +13,8 @@ use tracing::subscriber::NoSubscriber;
 
 use crate::host::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 
-pub use crate::raft::types::passwords::{address_without_password, without_passwords};
+pub use crate::host::secrets::{Secrets, without_passwords};
+pub use crate::raft::types::passwords::address_without_password;
 
 const QUEUE_BYTES_MAX: usize = 1 << 20;
 /// The nominal size of a deferred call, for the queue's limit.

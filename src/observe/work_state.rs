@@ -4,11 +4,11 @@ use std::error::Error;
 use std::fmt;
 use std::sync::Arc;
 
+use crate::host::error_text;
+use crate::host::secrets::without_passwords;
 use crate::observe::reports::Failure;
 use crate::raft::codes::codes;
 use crate::raft::message::STATUS_LEN_MAX;
-use crate::raft::types::error_text;
-use crate::raft::types::passwords::without_passwords;
 
 /// The longest error text in a log line. An error may quote a response of any size.
 const LOGGED_LEN_MAX: usize = 64 * 1024;

@@ -15,7 +15,6 @@ use crate::raft::codes::codes;
 use crate::raft::config::{Config, Timing};
 use crate::raft::record::{HardState, Record, RecordId};
 use crate::raft::types::error_marker::{Marked, Marker};
-use crate::raft::types::passwords::without_passwords;
 use crate::raft::types::{
     ClusterHash, ClusterId, DiskId, GroupId, Incarnation, NodeId, StartId, Term, TraceContext,
 };
@@ -660,16 +659,6 @@ impl std::error::Error for CallError {
 }
 
 impl CallError {
-    /// Masks the text, in which a custom transport may quote its broker's URL.
-    pub(crate) fn masked(mut self) -> CallError {
-        if let CallError::Unreachable(text) | CallError::Tls(text) | CallError::Malformed(text) =
-            &mut self
-        {
-            *text = without_passwords(text);
-        }
-        self
-    }
-
     /// A stable name for programs; the value of `error.type`.
     #[must_use]
     pub fn code(&self) -> &'static str {

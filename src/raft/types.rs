@@ -1,7 +1,6 @@
 //! The protocol's basic types: names, ids, terms and points in time.
 
 pub(crate) mod error_marker;
-pub(crate) mod error_text;
 pub(crate) mod passwords;
 pub(crate) mod pem;
 mod text;
@@ -54,7 +53,7 @@ fn validate_name(name: &str) -> Result<Text, NameError> {
         |c: &char| c.is_whitespace() || c.is_control() || matches!(c, '/' | '\\' | '=' | ',');
     match name.chars().find(forbidden) {
         Some(character) => {
-            Err(NameError::Character { name: passwords::without_passwords(name), character })
+            Err(NameError::Character { name: passwords::mask_patterns(name), character })
         }
         None => Ok(Text::new(name)),
     }

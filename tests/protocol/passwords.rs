@@ -1,11 +1,28 @@
 //! Passwords in error texts and addresses are masked.
 
+use std::collections::BTreeMap;
+
 use hustings::internal::logging::{address_without_password, without_passwords};
+
+use crate::support::process;
+
+/// Tells a child which of the environments it has.
+const ENVIRONMENT: &str = "HUSTINGS_TEST_ENVIRONMENT";
 
 #[derive(serde::Deserialize)]
 struct Cases {
     masked: Vec<(String, String)>,
     kept: Vec<String>,
+    repeated: Vec<String>,
+    environments: BTreeMap<String, Environment>,
+}
+
+#[derive(serde::Deserialize)]
+struct Environment {
+    variables: BTreeMap<String, String>,
+    masked: Vec<(String, String)>,
+    kept: Vec<String>,
+    #[serde(default)]
     repeated: Vec<String>,
 }
 
@@ -14,24 +31,89 @@ fn cases() -> Cases {
     serde_json::from_slice(&std::fs::read(path).expect("the cases")).expect("JSON")
 }
 
-#[test]
-fn passwords_are_masked_and_similar_text_is_kept() {
-    let Cases { masked, kept, .. } = cases();
+fn check(masked: &[(String, String)], kept: &[String]) {
     for (text, expected) in masked {
-        assert_eq!(without_passwords(&text), expected);
-        assert_eq!(without_passwords(&expected), expected);
+        assert_eq!(without_passwords(text), *expected);
+        assert_eq!(without_passwords(expected), *expected);
     }
     for text in kept {
-        assert_eq!(without_passwords(&text), text);
+        assert_eq!(without_passwords(text), *text);
     }
 }
 
 /// The inputs are so long that a quadratic algorithm would make the test hang.
-#[test]
-fn long_words_take_linear_time() {
-    for piece in cases().repeated {
+fn check_long(repeated: &[String]) {
+    for piece in repeated {
         let text = format!("{}\na://b:secret@c", piece.repeat(50_000));
         assert!(without_passwords(&text).ends_with("\na://b:***@c"), "{piece}");
+    }
+}
+
+fn assert_passes(child: &mut std::process::Command) {
+    let output = child.output().expect("the test binary starts");
+    let [out, err] = [&output.stdout, &output.stderr].map(|bytes| String::from_utf8_lossy(bytes));
+    assert!(output.status.success() && out.contains("ok. 1 passed"), "{out}{err}");
+}
+
+#[test]
+fn passwords_are_masked_and_similar_text_is_kept() {
+    let Cases { masked, kept, .. } = cases();
+    check(&masked, &kept);
+}
+
+#[test]
+fn long_words_take_linear_time() {
+    check_long(&cases().repeated);
+}
+
+#[test]
+fn the_secrets_of_the_environment_are_masked_and_its_other_values_are_kept() {
+    let environments = cases().environments;
+    if let Ok(name) = std::env::var(ENVIRONMENT) {
+        let Environment { masked, kept, repeated, .. } = &environments[&name];
+        check(masked, kept);
+        check_long(repeated);
+        return;
+    }
+
+    // Only a new process can be given variables.
+    for (name, environment) in &environments {
+        assert_passes(process::child().env(ENVIRONMENT, name).envs(&environment.variables));
+    }
+}
+
+#[cfg(unix)]
+#[test]
+fn a_variable_need_not_be_utf_8() {
+    use std::ffi::OsStr;
+    use std::os::unix::ffi::OsStrExt;
+
+    let [name, value] = [&b"\xff_KEY"[..], b"Zq7Xw2Lp\xff9Rt4Vb6N"].map(OsStr::from_bytes);
+    if !process::is_child() {
+        return assert_passes(process::child().env(name, value));
+    }
+
+    assert_eq!(without_passwords(&format!("bad {}", value.display())), "bad ***");
+    assert_eq!(without_passwords(&format!("bad {value:?}")), r#"bad "***\xFF***""#);
+}
+
+#[cfg(feature = "otlp")]
+#[test]
+fn a_credential_is_masked_in_each_form_that_a_server_repeats() {
+    // `alice:pass word/1`, and `alice:p"s&äword`
+    let [basic, odd] = ["Basic YWxpY2U6cGFzcyB3b3JkLzE=", "Basic YWxpY2U6cCJzJsOkd29yZA=="];
+    for (sent, repeated, expected) in [
+        (odd, r#"["p\"s&äword", "p\"s&\u00e4word"]"#, r#"["***", "***"]"#),
+        (odd, r#""p\"s\u0026äword""#, r#""***""#),
+        (basic, "no user alice:pass word/1", "no user ***:***"),
+        (basic, "login?p=pass%20word%2F1", "login?p=***"),
+        ("Bearer TOKEN/a+1==", "login?x=Bearer%20TOKEN%2Fa%2B1", "login?x=Bearer%20***"),
+        ("a=first; b=firstborn", "firstborn first", "*** ***"),
+        ("1", "tenant 1 has 100 traces", "tenant 1 has 100 traces"),
+    ] {
+        let mut secrets = hustings::internal::logging::Secrets::default();
+        secrets.add_credential(sent);
+        assert_eq!(secrets.mask(repeated), expected);
     }
 }
 

@@ -1,5 +1,5 @@
 import { inspect } from "./builtins.js";
-import { withoutPasswords } from "./passwords.js";
+import { withoutPasswords } from "./secrets.js";
 
 /** The member keeps this much of an error. */
 const ERROR_BYTES_MAX = 256;

@@ -1,7 +1,8 @@
-// The passwords of URLs reach neither the member, nor the log, nor spans.
+// Secrets reach neither the member, nor the log, nor spans.
 
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
+import process from "node:process";
 import { test } from "node:test";
 import { URL } from "node:url";
 import { format, inspect } from "node:util";
@@ -10,27 +11,35 @@ import { InMemorySpanExporter, NodeTracerProvider, SimpleSpanProcessor } from "@
 import { Job, whileLeader } from "hustings";
 import { FakeMember } from "hustings/testing";
 
-import { withoutPasswords } from "../dist/passwords.js";
+import { withoutPasswords } from "../dist/secrets.js";
 
 const CASES = JSON.parse(readFileSync(new URL("../../../tests/support/passwords.json", import.meta.url)));
 const DATABASE = "postgresql://app:hunter2@db/planner";
+const PASSWORD = "Zq7Xw2Lp9Rt4Vb6N";
 
 const exporter = new InMemorySpanExporter();
 new NodeTracerProvider({ spanProcessors: [new SimpleSpanProcessor(exporter)] }).register();
 
-test("passwords are masked, and similar text is kept", () => {
-  for (const [text, expected] of CASES.masked) {
-    assert.equal(withoutPasswords(text), expected);
-    assert.equal(withoutPasswords(expected), expected);
-  }
-  for (const text of CASES.kept) assert.equal(withoutPasswords(text), text);
-});
+function setVariables(t, variables) {
+  const original = process.env;
+  process.env = { ...original, ...variables };
+  t.after(() => (process.env = original));
+}
 
-test("long words take linear time", () => {
-  for (const piece of CASES.repeated) {
-    assert.ok(withoutPasswords(`${piece.repeat(20_000)}\na://b:secret@c`).endsWith("\na://b:***@c"));
-  }
-});
+for (const [name, cases] of Object.entries({ patterns: CASES, ...CASES.environments })) {
+  test(`secrets are masked in linear time, and similar text is kept: ${name}`, (t) => {
+    setVariables(t, cases.variables);
+
+    for (const [text, expected] of cases.masked) {
+      assert.equal(withoutPasswords(text), expected);
+      assert.equal(withoutPasswords(expected), expected);
+    }
+    for (const text of cases.kept) assert.equal(withoutPasswords(text), text);
+    for (const piece of cases.repeated ?? []) {
+      assert.ok(withoutPasswords(`${piece.repeat(20_000)}\na://b:secret@c`).endsWith("\na://b:***@c"));
+    }
+  });
+}
 
 const ERRORS = {
   message: new Error(`no route to ${DATABASE}`),
@@ -39,10 +48,13 @@ const ERRORS = {
   property: Object.assign(new TypeError("Invalid URL"), { input: DATABASE }),
   stack: Object.assign(new Error("db"), { stack: `Error: db\nCaused by: ${DATABASE}` }),
   string: DATABASE,
+  variable: new Error(`Command failed: mysqldump -p${PASSWORD}`),
+  object: { argument: PASSWORD },
 };
 
 for (const [name, error] of Object.entries(ERRORS)) {
   test(`a failure is masked, and the error is unchanged: ${name}`, async (t) => {
+    setVariables(t, { DB_PASSWORD: PASSWORD });
     const logged = t.mock.method(globalThis.console, "error", () => undefined);
     const original = inspect(error);
     const member = await FakeMember.start();
@@ -57,7 +69,7 @@ for (const [name, error] of Object.entries(ERRORS)) {
     const spans = exporter.getFinishedSpans().map(({ status, events }) => ({ status, events }));
     assert.ok(spans.length > 0);
     for (const text of [member.failures[0], format(...logged.mock.calls[0].arguments), JSON.stringify(spans)]) {
-      assert.doesNotMatch(text, /app:h/);
+      assert.doesNotMatch(text, /app:h|Zq7X/);
     }
     assert.equal(inspect(error), original);
   });

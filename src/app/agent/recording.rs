@@ -7,8 +7,8 @@ use tracing_opentelemetry::OpenTelemetrySpanExt;
 
 use super::measurement::Measurement;
 use super::{Cost, Usage};
+use crate::host::secrets::without_passwords;
 use crate::raft::types::TraceContext;
-use crate::raft::types::passwords::without_passwords;
 use crate::telemetry::{self, LinkOutcome};
 
 /// The type of a span link, which joins two traces.

@@ -14,13 +14,13 @@ use tracing::instrument::WithSubscriber;
 use super::runtime::is_runtime_gone;
 use super::short_error;
 use crate::host::clock::{Clock, spawn_isolated};
+use crate::host::error_text::one_line;
 use crate::host::panics::{catch_panic, panic_message};
 use crate::member::driver::{Command, Handle};
 use crate::member::elector::{BoxError, Elector, WorkFailure};
 use crate::member::work::watchdog;
 use crate::raft::event::Role;
 use crate::raft::types::Time;
-use crate::raft::types::error_text::one_line;
 
 const INTERVAL: Duration = Duration::from_secs(1);
 /// Shorter, because no request is admitted until a check passes.

@@ -5,12 +5,12 @@ use std::collections::BTreeMap;
 use super::machine::Report;
 use super::plan::Plan;
 use super::short_error;
+use crate::host::error_text::one_line;
 use crate::member::driver::Command;
 use crate::member::work::session::Session;
 use crate::observe::job_table::{Loss, OrderRecord, Outcome, Reason, Table, WallTime};
 use crate::observe::reports::{JobAttempt, JobDeclared, JobLost, JobOrdered};
 use crate::observe::status::{JobLossStatus, JobOrderStatus};
-use crate::raft::types::error_text::one_line;
 use crate::raft::types::{Millis, TraceContext, whole_millis};
 
 pub(super) fn warn(session: &Session, text: String) {

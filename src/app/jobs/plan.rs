@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use super::health::HealthWatch;
 use super::schedule::{Schedule, TEXT_LEN_MAX};
+use crate::host::secrets::without_passwords;
 use crate::observe::job_table::WallTime;
-use crate::raft::types::passwords::without_passwords;
 
 const JOBS_MAX: usize = 128;
 const NAME_LEN_MAX: usize = 64;

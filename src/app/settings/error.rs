@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use super::Key;
 use super::keys::ARGUMENTS;
-use crate::raft::types::passwords::without_passwords;
+use crate::host::secrets::without_passwords;
 
 /// The origin of a setting's value, such as a file, variable or flag, for error messages.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -8,8 +8,9 @@ use std::time::Duration;
 use serde::de::{Deserialize, Deserializer, MapAccess, SeqAccess, Visitor};
 use serde_json::{Value as Json, json};
 
+use crate::host::secrets::without_passwords;
 use crate::member::elector::StartWhen;
-use crate::raft::types::passwords::{address_without_password, without_passwords};
+use crate::raft::types::passwords::address_without_password;
 
 /// The longest accepted duration. A longer one is most likely a wrong unit: `5M` is five months.
 const DURATION_MAX: Duration = Duration::from_secs(7 * 24 * 3600);

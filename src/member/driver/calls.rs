@@ -14,6 +14,7 @@ use super::by_node::ByNode;
 use super::mailbox::{Mail, MailSender};
 use super::monitor::observers::{PendingContexts, context_max};
 use crate::host::clock::Clock;
+use crate::host::secrets::without_passwords;
 use crate::host::sync::{Arc, Mutex, MutexGuard, Weak};
 use crate::net::transport::{AnyTransport, HeartbeatSender, LOOKUP_TIME_MAX, PendingHeartbeat};
 use crate::observe::conditions::NO_SUCH_GROUP;
@@ -25,7 +26,6 @@ use crate::raft::message::{
     CallError, Identity, Reason, Reply, Request, RequestBody, SentAt, Verdict,
 };
 use crate::raft::node::Input;
-use crate::raft::types::passwords::without_passwords;
 use crate::raft::types::{NodeId, Time, TraceContext, nanos};
 
 /// The limit on a group's calls in flight to one peer. Three heartbeats and a few votes are usual.

@@ -2,7 +2,9 @@
 
 use std::sync::LazyLock;
 
+use crate::host::error_text;
 use crate::host::panics::panic_message;
+use crate::host::secrets::without_passwords;
 use crate::host::storage::StorageError;
 use crate::net::transport::TransportError;
 use crate::observe::conditions::PeerState;
@@ -12,8 +14,7 @@ use crate::raft::config::ConfigError;
 use crate::raft::event::{LeadershipEnd, Revocation};
 use crate::raft::node::{MembershipRefused, TransferRefused};
 use crate::raft::types::error_marker::{GivenUp, Marked, Marker};
-use crate::raft::types::passwords::without_passwords;
-use crate::raft::types::{GroupId, NameError, NodeId, error_text};
+use crate::raft::types::{GroupId, NameError, NodeId};
 
 /// A `main` that returns an error prints its `Debug`, so that shows the message and its advice.
 macro_rules! debug_as_display {

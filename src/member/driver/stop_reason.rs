@@ -1,10 +1,10 @@
 //! The reasons for which a member stops.
 
+use crate::host::error_text;
+use crate::host::secrets::without_passwords;
 use crate::observe::reports::Stopping;
 use crate::observe::work_state::WorkFailure;
 use crate::raft::message::STATUS_LEN_MAX;
-use crate::raft::types::error_text;
-use crate::raft::types::passwords::without_passwords;
 
 /// The reason for which a member stops. For `hustings run`, and not part of the API.
 #[derive(Debug, Clone)]

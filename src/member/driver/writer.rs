@@ -23,6 +23,7 @@ use super::disk_check::DiskCheck;
 use super::mailbox::{Mail, MailSender};
 use crate::host::clock::Clock;
 use crate::host::panics::panic_message;
+use crate::host::secrets::without_passwords;
 use crate::host::storage::{
     CANNOT_START_OVER, SEPARATE_GROUPS_MAX, Storage, StorageError, recover_all,
 };
@@ -31,7 +32,6 @@ use crate::raft::config::Config;
 use crate::raft::event::WriteId;
 use crate::raft::node::Input;
 use crate::raft::record::HardState;
-use crate::raft::types::passwords::without_passwords;
 use crate::raft::types::{GroupId, Time};
 
 /// After this many batches in a row, [`Storage::settle`] is called even if more writes wait.

@@ -8,10 +8,10 @@ use tokio::sync::oneshot;
 use super::{
     Elector, LeadError, Leadership, STATUS_LEN_MAX, StartWhen, StatusError, caller_context,
 };
+use crate::host::secrets::without_passwords;
 use crate::member::driver::{Caller, Command, Handle};
 use crate::member::work::guard::{Delivery, Guard};
 use crate::member::work::session::OwnedSession;
-use crate::raft::types::passwords::without_passwords;
 use crate::raft::types::truncated;
 
 impl Elector {

@@ -4,11 +4,12 @@
 //! milliseconds. The other groups go on, and so no probe fails.
 
 use super::{Shared, StopReason};
+use crate::host::error_text;
+use crate::host::secrets::without_passwords;
 use crate::observe::observer::STATUS_LEN_MAX;
 use crate::observe::status::Status;
 use crate::raft::event::Role;
-use crate::raft::types::passwords::without_passwords;
-use crate::raft::types::{GroupId, Term, error_text};
+use crate::raft::types::{GroupId, Term};
 
 /// The panic that has ended a group on this member.
 #[derive(Debug)]

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use super::handover::await_resignation;
 use super::{BoxError, Elector, GiveUp, LeadError, Leadership, StopReason};
+use crate::host::error_text;
 use crate::host::heap::boxed;
 use crate::host::panics::{catch_panic, panic_message};
 use crate::member::driver::{Command, LossCause};
@@ -19,7 +20,7 @@ use crate::observe::observer::HandoverReason;
 use crate::observe::work_state::WorkFailure;
 use crate::raft::quorum::quorum;
 use crate::raft::types::error_marker::Marker;
-use crate::raft::types::{Millis, Term, error_text};
+use crate::raft::types::{Millis, Term};
 
 /// The call that runs the work.
 #[derive(Debug, Clone, Copy, PartialEq)]

@@ -8,11 +8,12 @@ use std::{fmt, io};
 use bytes::Bytes;
 
 use super::{Boxed, HandleError, Inbox, Transport, TransportError};
+use crate::host::error_text;
 use crate::host::sync::{Arc, Mutex};
 use crate::net::wire::{self, WireError};
 use crate::raft::message::{CallError, Reply, Request};
 use crate::raft::types::error_marker::{Marker, chain};
-use crate::raft::types::{NodeId, Time, TraceContext, error_text};
+use crate::raft::types::{NodeId, Time, TraceContext};
 
 /// The longest error text, which is bounded because it goes into logs, journals and the status.
 const ERROR_LEN_MAX: usize = 256;

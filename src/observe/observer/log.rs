@@ -2,11 +2,11 @@
 
 use super::repeats::{Output, RepeatFilter, Repeated, peer};
 use crate::host::debug::debug_in_one_line;
+use crate::host::error_text::one_line;
 use crate::observe::conditions::{ConditionNews, ConditionStage};
 use crate::observe::observer::{Notice, Observer};
 use crate::raft::event::{Alarm, Event, EventKind, Revocation, event_kinds};
 use crate::raft::message::{Reason, RequestKind, Verdict};
-use crate::raft::types::error_text::one_line;
 use crate::raft::types::{Millis, NodeId, TraceContext, millis};
 
 /// The `tracing` target of every log line of an election.

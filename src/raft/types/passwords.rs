@@ -1,9 +1,11 @@
-//! Masks the secrets in an error, in time linear in the length of the text.
+//! Masks what looks like a secret, in time linear in the length of the text. These patterns are for
+//! secrets that the process does not know. Outside the core, call `host/secrets.rs`, which applies them.
 //!
 //! A URL in an error is often invalid, because its password is not percent-encoded, and nothing
 //! marks its end. So these rules are heuristics, which would rather hide a host than show a part of
-//! a password. The client packages have the same rules, and `tests/support/passwords.json` has the
-//! cases for all three languages. Only this crate also masks PEM (`pem.rs`).
+//! a password. Add no pattern: a secret that they miss belongs among the known values.
+
+use std::ops::Range;
 
 use super::pem::{MASK, without_keys};
 
@@ -19,7 +21,7 @@ const PASSWORD: &str = "password=";
 /// Parts of the schemes whose paths have no `@`.
 const DATABASES: [&str; 5] = ["sql", "postgres", "redis", "amqp", "mongo"];
 
-/// Replaces these with `***`. Call it before the text is shortened.
+/// Replaces these with `***`:
 ///
 /// - All of an HTTP URL but its origin, and the path after `url:`, as Python's `requests` quotes it.
 /// - The password in `user:password@host`. Without a scheme, the host needs a port.
@@ -27,8 +29,7 @@ const DATABASES: [&str; 5] = ["sql", "postgres", "redis", "amqp", "mongo"];
 ///   `secret`, `sig` or `signature`.
 /// - The value after `password=`, and the word after `Bearer`.
 /// - A key or a certificate in PEM.
-#[must_use]
-pub fn without_passwords(text: &str) -> String {
+pub(crate) fn mask_patterns(text: &str) -> String {
     let text = mask_quoted_passwords(&without_keys(text));
     let mut masked = String::with_capacity(text.len());
     let mut previous = "";
@@ -48,11 +49,40 @@ pub fn without_passwords(text: &str) -> String {
     masked
 }
 
+/// Like [`mask_patterns`], but keeps the paths of HTTP URLs.
+pub(crate) fn mask_patterns_except_paths(text: &str) -> String {
+    let mut masked = String::new();
+    let mut rest = text;
+
+    while let Some(start) = find_http_url(rest) {
+        let (before, url) = rest.split_at(start);
+        let (url, after) = url.split_at(url.find(char::is_whitespace).unwrap_or(url.len()));
+        masked.extend([mask_patterns(before), address_without_password(url)]);
+        rest = after;
+    }
+    masked + &mask_patterns(rest)
+}
+
 /// Masks the password and the secret parameters of one address, and keeps its path. It needs neither
 /// scheme nor port, and its password may contain spaces.
 #[must_use]
 pub fn address_without_password(address: &str) -> String {
     mask_userinfo(&mask_parameters(&without_keys(address)), Some(""))
+}
+
+/// Returns an endpoint, valid or not, without anything that may be a user, a password or a query.
+#[cfg(feature = "otlp")]
+pub(crate) fn redacted(url: &str) -> String {
+    let scheme = url.split_once("://").map(|(scheme, _)| scheme);
+    let scheme = scheme.filter(|scheme| scheme.bytes().all(|byte| byte.is_ascii_alphanumeric()));
+    let (scheme, rest) = url.split_at(scheme.map_or(0, |scheme| scheme.len() + 3));
+    let end = rest.find(['?', '#']).unwrap_or(rest.len());
+    match rest.rfind('@') {
+        None => format!("{scheme}{}", &rest[..end]),
+        Some(at) if at < end => format!("{scheme}{MASK}{}", &rest[at..end]),
+        // The `?` or `#` may be part of a password, or the `@` part of a query.
+        Some(_) => format!("{scheme}{MASK}"),
+    }
 }
 
 /// The meaning of the text that follows a colon.
@@ -146,6 +176,11 @@ fn mask_parameters(word: &str) -> String {
     masked + rest
 }
 
+fn find_http_url(text: &str) -> Option<usize> {
+    let is_url = |at: &usize| ["http://", "https://"].iter().any(|it| text[*at..].starts_with(it));
+    text.match_indices("http").map(|(at, _)| at).find(is_url)
+}
+
 /// A webhook's secret is its path, a signed URL's is its query, and a token may stand for the user.
 fn mask_http_urls(word: &str) -> String {
     let mut masked = String::new();
@@ -188,27 +223,39 @@ fn value_len(text: &str, separator: Option<char>) -> usize {
     }
 }
 
-/// `scheme` is set while the rest of the word starts with a URL's user or host.
-fn mask_userinfo<'a>(word: &'a str, mut scheme: Option<&'a str>) -> String {
+fn mask_userinfo(word: &str, scheme: Option<&str>) -> String {
     let mut masked = String::new();
+    let mut copied = 0;
+
+    for password in find_passwords(word, scheme) {
+        masked.extend([&word[copied..password.start], MASK]);
+        copied = password.end;
+    }
+    masked + &word[copied..]
+}
+
+/// Returns the place of each password in `user:password@host`. `scheme` is set while the rest of the
+/// word starts with a URL's user or host.
+pub(crate) fn find_passwords<'a>(word: &'a str, mut scheme: Option<&'a str>) -> Vec<Range<usize>> {
+    let mut passwords = Vec::new();
     let mut rest = word;
 
     while let Some((before, after)) = rest.split_once(':') {
-        masked.extend([before, ":"]);
         rest = after;
 
         if let Some(authority) = after.strip_prefix("//") {
-            masked += "//";
             rest = authority;
             scheme = before.rsplit(|c| !is_name_char(c) && c != '+').next();
         } else if let Some(meaning) = classify(scheme.take(), before, after) {
             let (password_len, scanned_len) = find_password(after, meaning);
-            masked += if password_len > 0 { MASK } else { "" };
-            masked += &after[password_len..scanned_len];
+            let start = word.len() - after.len();
+            if password_len > 0 {
+                passwords.push(start..start + password_len);
+            }
             rest = &after[scanned_len..];
         }
     }
-    masked + rest
+    passwords
 }
 
 /// Judges a colon by the text around it. Returns `None` if no password can follow.

@@ -4,7 +4,7 @@
 //! escaped, replaced or gone, and the error may have cut it.
 
 /// The text that replaces a secret.
-pub(super) const MASK: &str = "***";
+pub(crate) const MASK: &str = "***";
 
 const BEGIN: &str = "-----BEGIN ";
 const END: &str = "-----END ";

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use super::settings::InvalidSetting;
-use crate::raft::types::passwords::without_passwords;
+use crate::host::secrets::without_passwords;
 
 /// An error from [`init`](super::init()). Nothing was installed.
 #[derive(thiserror::Error)]

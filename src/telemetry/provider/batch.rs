@@ -14,8 +14,8 @@ use opentelemetry_sdk::trace::{Span, SpanData, SpanExporter, SpanProcessor};
 use super::backlog::Backlog;
 use super::priority::{Priority, ROUTINE_DELAY, URGENT_DELAY};
 use crate::host::clock::block_on;
+use crate::host::secrets::without_passwords;
 use crate::host::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError, Weak};
-use crate::raft::types::passwords::without_passwords;
 use crate::telemetry::{EXPORT_THREAD, TARGET};
 
 const FLUSH_LIMIT: Duration = Duration::from_secs(3);

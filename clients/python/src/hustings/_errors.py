@@ -5,7 +5,7 @@ import re
 import traceback
 from collections.abc import Iterator
 
-from ._passwords import without_passwords
+from ._secrets import without_passwords
 
 log = logging.getLogger("hustings")
 

@@ -10,7 +10,6 @@ mod address;
 mod client;
 mod jaeger;
 mod paging;
-mod secrets;
 mod tempo;
 
 use address::Address;

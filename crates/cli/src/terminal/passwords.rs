@@ -11,12 +11,15 @@ use std::sync::LazyLock;
 
 use clap::builder::{PathBufValueParser, StringValueParser, TypedValueParser};
 use clap::{Arg, Command};
-use hustings::internal::logging::{address_without_password, without_passwords};
+use hustings::internal::logging::{Secrets, address_without_password};
 
-/// The forms in which a message may quote an argument with a password, each with its replacement.
-static REPLACEMENTS: LazyLock<Vec<(String, String)>> = LazyLock::new(|| {
-    let arguments = std::env::args_os().skip(1);
-    arguments.flat_map(|argument| replacements(&argument.to_string_lossy())).collect()
+/// The bounds of an argument are known, so more is recognized in it than in other text.
+static SECRETS: LazyLock<Secrets> = LazyLock::new(|| {
+    let mut secrets = Secrets::default();
+    for argument in std::env::args_os().skip(1) {
+        add_argument(&mut secrets, &argument.to_string_lossy());
+    }
+    secrets
 });
 
 /// A writer that masks passwords. Each write must be a whole message.
@@ -40,25 +43,9 @@ impl<W: Write> Write for Masked<W> {
 
 /// Masks the passwords in a message that may quote an argument.
 pub(crate) fn mask(text: &str) -> String {
-    // The bounds of an argument are known, so more is recognized in it than in other text.
-    let text = REPLACEMENTS.iter().fold(text.to_owned(), |text, (a, b)| text.replace(a, b));
-
     // The command's own messages name endpoints, whose paths an operator needs. An error of the
     // work has lost its paths when it was recorded.
-    let mut masked = String::new();
-    let mut rest = text.as_str();
-    while let Some(start) = find_http_url(rest) {
-        let (before, url) = rest.split_at(start);
-        let (url, after) = url.split_at(url.find(char::is_whitespace).unwrap_or(url.len()));
-        masked.extend([without_passwords(before), address_without_password(url)]);
-        rest = after;
-    }
-    masked + &without_passwords(rest)
-}
-
-fn find_http_url(text: &str) -> Option<usize> {
-    let is_url = |at: &usize| ["http://", "https://"].iter().any(|it| text[*at..].starts_with(it));
-    text.match_indices("http").map(|(at, _)| at).find(is_url)
+    SECRETS.mask_except_paths(text)
 }
 
 /// Makes every subcommand mask the addresses that it connects to, and the files that it reads. No
@@ -88,17 +75,16 @@ fn mask_argument(argument: Arg) -> Arg {
     }
 }
 
-fn replacements(argument: &str) -> Vec<(String, String)> {
-    let mut found = Vec::new();
-
+/// Adds each form in which a message may quote an argument with a password.
+fn add_argument(secrets: &mut Secrets, argument: &str) {
     // A message may quote only the end of `--peer=NAME=ADDRESS`.
     for part in successors(Some(argument), |part| Some(part.split_once('=')?.1)).take(3) {
         let masked = address_without_password(part);
         if masked == part {
             continue;
         }
-        found.push((format!("{part:?}"), format!("{masked:?}")));
-        found.push((part.to_owned(), masked.clone()));
+        secrets.add_quote(format!("{part:?}"), format!("{masked:?}"));
+        secrets.add_quote(part.to_owned(), masked.clone());
 
         // A backend's client takes the end of a password such as `a@b/c` for the host and the path.
         let (_, host) = split_credentials(part.split_once("://").map_or(part, |(_, rest)| rest));
@@ -106,10 +92,9 @@ fn replacements(argument: &str) -> Vec<(String, String)> {
             && host.len() > real_host.len()
         {
             let [host, real_host] = [host, real_host].map(|it| it.trim_end_matches('/'));
-            found.push((host.to_owned(), format!("***@{real_host}")));
+            secrets.add_quote(host.to_owned(), format!("***@{real_host}"));
         }
     }
-    found
 }
 
 /// Splits off `user:password@`. A path may contain `@`, and an unencoded password `/`; the first

@@ -12,9 +12,9 @@ use tokio::sync::Mutex;
 use tokio_util::sync::CancellationToken;
 
 use super::completion::Completion;
+use crate::host::error_text;
 use crate::member::elector::gate::admission::sleep;
 use crate::member::elector::{BoxError, Fence};
-use crate::raft::types::error_text;
 
 type Saving = Pin<Box<dyn Future<Output = Result<(), BoxError>> + Send>>;
 

@@ -7,8 +7,9 @@ use humantime::format_duration;
 use super::{End, FailureStreak, Lane, Machine, Now, Phase, Report, Slot, entry_of};
 use crate::app::jobs::policy::{Budget, restart_backoff};
 use crate::app::jobs::short_error;
+use crate::host::error_text;
 use crate::observe::job_table::{Entry, Loss, Outcome, Reason, Success, WallTime};
-use crate::raft::types::{error_text, millis};
+use crate::raft::types::millis;
 
 /// Every commit writes the whole history, so its errors are shorter than the latest one.
 const HISTORY_ERROR_LEN_MAX: usize = 160;

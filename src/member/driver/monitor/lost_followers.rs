@@ -2,12 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::host::error_text::one_line;
 use crate::member::driver::peers::{ContactChange, is_member};
 use crate::observe::conditions::PeerCause;
 use crate::raft::event::Role;
 use crate::raft::node::Node;
 use crate::raft::types::NodeId;
-use crate::raft::types::error_text::one_line;
 
 /// Each lost follower, with the groups that have lost it and that this member still leads.
 #[derive(Debug, Default)]

@@ -9,6 +9,8 @@ use std::sync::Arc;
 use super::storage::{FORK_LOCK_WAIT, LOCK_POLL_INTERVAL};
 use super::{ElectorBuilder, StartError, StorageKind};
 use crate::host::clock::Clock;
+use crate::host::error_text;
+use crate::host::secrets::without_passwords;
 use crate::host::storage::StorageError;
 use crate::host::storage::file::{LockedFile, lock_if_used, recovery};
 use crate::member::driver;
@@ -20,9 +22,8 @@ use crate::raft::config::Config;
 use crate::raft::event::Role;
 use crate::raft::message::Identity;
 use crate::raft::record::HardState;
-use crate::raft::types::passwords::without_passwords;
 use crate::raft::types::{
-    ClusterId, DiskId, GroupId, Incarnation, NodeId, StartId, Term, TraceContext, error_text,
+    ClusterId, DiskId, GroupId, Incarnation, NodeId, StartId, Term, TraceContext,
 };
 
 const ERROR_LEN_MAX: usize = 1024;

@@ -7,10 +7,10 @@ use tonic::{Code, Status};
 
 #[cfg(feature = "tls-no-provider")]
 use super::tls::TlsFailure;
+use crate::host::error_text::with_causes;
 use crate::net::transport::HandleError;
 use crate::net::wire::WireError;
 use crate::raft::message::CallError;
-use crate::raft::types::error_text::with_causes;
 
 /// The other end has accepted a connection and closed it, as a proxy does for a member that is down.
 #[derive(Debug, thiserror::Error)]

@@ -9,8 +9,8 @@ use tonic::codegen::{BoxFuture, Service, StdError};
 use tonic::transport::{Channel, Endpoint};
 
 use super::response;
+use crate::host::error_text::with_causes;
 use crate::net::grpc_details::{CleanBody, without_malformed_details};
-use crate::raft::types::error_text::with_causes;
 use crate::telemetry::otlp::settings::{InvalidSetting, Route};
 
 pub(super) const USER_AGENT: &str = concat!("hustings/", env!("CARGO_PKG_VERSION"));

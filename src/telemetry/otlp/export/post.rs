@@ -22,8 +22,8 @@ use serde::Serialize;
 
 use super::response::{self, Accepted, ExportResult, Failure, FailureKind};
 use super::{NewBuilder, channel, tls};
+use crate::host::error_text::with_causes;
 use crate::host::sync::{Arc, Mutex};
-use crate::raft::types::error_text::with_causes;
 use crate::telemetry::otlp::settings::{InvalidSetting, Protocol, Route, Secret};
 
 /// Creates the HTTP clients of a route. Each client has connections of its own.

@@ -7,11 +7,11 @@ use opentelemetry::KeyValue;
 use opentelemetry::metrics::Counter;
 
 use super::response::Accepted;
+use crate::host::secrets::{Secrets, without_passwords};
 use crate::host::sync::{Mutex, OnceLock};
-use crate::raft::types::passwords::without_passwords;
 use crate::telemetry::TARGET;
 use crate::telemetry::otlp::outage::Outage;
-use crate::telemetry::otlp::settings::{Route, Secret};
+use crate::telemetry::otlp::settings::Route;
 
 const REASON_CHARS_MAX: usize = 300;
 
@@ -21,7 +21,7 @@ pub(in crate::telemetry::otlp) struct Reporter {
     signal: &'static str,
     endpoint: String,
     /// The credentials to hide in log lines, because a collector may quote one that it refuses.
-    secrets: Secret<Vec<String>>,
+    secrets: Secrets,
     state: Mutex<State>,
     unsupported: AtomicBool,
     /// `raft.telemetry.dropped` of the application, for losses that belong to no group.
@@ -215,8 +215,7 @@ impl Reporter {
 
     /// Returns `text` as one line of limited length, without credentials.
     fn printable(&self, text: &str) -> String {
-        let hide = |text: String, secret: &String| text.replace(secret, "***");
-        let text = self.secrets.0.iter().fold(without_passwords(text), hide);
+        let text = self.secrets.mask(text);
         text.chars().take(REASON_CHARS_MAX).map(|c| if c.is_control() { ' ' } else { c }).collect()
     }
 }

@@ -14,7 +14,7 @@ use tonic::{Code, Status};
 use tonic_types::StatusExt as _;
 
 use super::tls::explain_failure;
-use crate::raft::types::error_text::with_causes;
+use crate::host::error_text::with_causes;
 
 /// The cap on the retry delay that a collector requests (HTTP `Retry-After`, gRPC `RetryInfo`).
 const THROTTLE_MAX: Duration = Duration::from_secs(600);

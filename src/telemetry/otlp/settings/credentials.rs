@@ -10,6 +10,7 @@ use percent_encoding::percent_decode_str;
 
 use super::environment::Environment;
 use super::signal::Signal;
+use crate::host::secrets::Secrets;
 
 /// A value that `Debug` does not show.
 #[derive(Clone, PartialEq, Eq)]
@@ -18,20 +19,6 @@ pub(in super::super) struct Secret<T>(pub(in super::super) T);
 impl<T> fmt::Debug for Secret<T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("***")
-    }
-}
-
-/// A URL, valid or not, without anything that may be a password or a query.
-pub(super) fn redacted(url: &str) -> String {
-    let scheme = url.split_once("://").map(|(scheme, _)| scheme);
-    let scheme = scheme.filter(|scheme| scheme.bytes().all(|byte| byte.is_ascii_alphanumeric()));
-    let (scheme, rest) = url.split_at(scheme.map_or(0, |scheme| scheme.len() + 3));
-    let end = rest.find(['?', '#']).unwrap_or(rest.len());
-    match rest.rfind('@') {
-        None => format!("{scheme}{}", &rest[..end]),
-        Some(at) if at < end => format!("{scheme}***{}", &rest[at..end]),
-        // The `?` or `#` may be part of a password, or the `@` part of a query.
-        Some(_) => format!("{scheme}***"),
     }
 }
 
@@ -80,18 +67,14 @@ fn sensitive(value: &[u8]) -> Option<HeaderValue> {
     Some(value)
 }
 
-/// Returns the credentials to hide if a collector's error quotes them, longest first. Of a header
-/// that is its last word, as in `Bearer TOKEN`. Very short texts are left out: they would match
-/// anywhere.
-pub(super) fn secrets(headers: &HeaderMap, userinfo: &str, query: &str) -> Vec<String> {
-    let values = headers.values().filter_map(|value| value.to_str().ok()?.rsplit(' ').next());
-    let of_query = query.split('&').map(|pair| pair.split_once('=').map_or(pair, |pair| pair.1));
-    let mut secrets: Vec<String> = values
-        .chain(userinfo.splitn(2, ':'))
-        .chain(of_query)
-        .flat_map(|text| [text.to_owned(), percent_decode_str(text).decode_utf8_lossy().into()])
-        .filter(|text| text.len() >= 4)
-        .collect();
-    secrets.sort_by_key(|text| std::cmp::Reverse(text.len()));
+/// Returns the credentials to hide if a collector's error quotes them.
+pub(super) fn secrets(headers: &HeaderMap, query: &str) -> Secrets {
+    let mut secrets = Secrets::default();
+    for value in headers.values() {
+        secrets.add_credential(&String::from_utf8_lossy(value.as_bytes()));
+    }
+    for pair in query.split('&') {
+        secrets.add_credential(pair.split_once('=').map_or(pair, |(_, value)| value));
+    }
     secrets
 }

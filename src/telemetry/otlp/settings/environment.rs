@@ -2,7 +2,7 @@
 
 use std::fmt::Display;
 
-use crate::raft::types::passwords::without_passwords;
+use crate::host::secrets::without_passwords;
 
 /// A setting that makes exporting impossible, and has no fallback.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -5,9 +5,10 @@ use std::net::IpAddr;
 use http::Uri;
 use hyper_util::client::proxy::matcher::Matcher;
 
-use super::credentials::{Secret, redacted};
+use super::credentials::Secret;
 use super::environment::{Environment, InvalidSetting};
 use super::signal::Protocol;
+use crate::raft::types::passwords::redacted;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(in super::super) struct Proxy {

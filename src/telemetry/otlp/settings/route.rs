@@ -6,10 +6,12 @@ use std::time::Duration;
 
 use http::{HeaderMap, HeaderName, Uri};
 
-use super::credentials::{self, Secret, redacted};
+use super::credentials::{self, Secret};
 use super::environment::{Environment, InvalidSetting};
 use super::proxy::{Proxy, is_loopback, proxy};
 use super::signal::{Protocol, Signal};
+use crate::host::secrets::Secrets;
+use crate::raft::types::passwords::redacted;
 
 const TIMEOUT_DEFAULT: Duration = Duration::from_secs(10);
 const GRPC_PORT: u16 = 4317;
@@ -32,7 +34,7 @@ pub(in super::super) struct Route {
     pub(in super::super) gzip: bool,
     pub(in super::super) headers: Secret<HeaderMap>,
     /// The credentials in the headers and the endpoint.
-    pub(in super::super) secrets: Secret<Vec<String>>,
+    pub(in super::super) secrets: Secrets,
     /// The CA file, which replaces the system's certificates.
     pub(in super::super) trusted: Option<FileSetting>,
     pub(in super::super) identity: Option<ClientIdentity>,
@@ -96,7 +98,6 @@ impl Route {
         let timeout = timeout(signal, env);
         let gzip = gzip(signal, env);
         let headers = credentials::headers(signal, userinfo.as_deref(), env);
-        let userinfo = userinfo.unwrap_or_default();
         let query = uri.query().unwrap_or_default();
 
         if let Some(setting) = implicit_plaintext {
@@ -113,7 +114,7 @@ impl Route {
             proxy: proxy(&uri, protocol, env)?,
             timeout,
             gzip,
-            secrets: Secret(credentials::secrets(&headers, &userinfo, query)),
+            secrets: credentials::secrets(&headers, query),
             headers: Secret(headers),
             uri: Secret(uri),
             trusted,

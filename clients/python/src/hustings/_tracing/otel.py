@@ -12,7 +12,7 @@ from opentelemetry import context, trace
 
 from .._errors import log, stack_trace
 from .._lease import Attempt, Lease, rfc3339
-from .._passwords import without_passwords
+from .._secrets import without_passwords
 from .span_processor import (
     WORK_KEY,
     ElectionProcessor,

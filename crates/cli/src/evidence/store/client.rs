@@ -5,6 +5,7 @@ use std::fmt::Display;
 use std::io::Read;
 use std::time::Duration;
 
+use hustings::internal::logging::Secrets;
 use hustings::internal::{backend_proxy, check_system_cas};
 use hustings_trace::internal::printable;
 use reqwest::blocking::Response;
@@ -12,7 +13,6 @@ use reqwest::{Proxy, StatusCode, Url, redirect};
 use serde::de::DeserializeOwned;
 
 use super::address::Address;
-use super::secrets;
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 const BODY_BYTES_MAX: u64 = 256 * 1024 * 1024;
@@ -156,7 +156,11 @@ impl Backend<'_> {
     /// Masks the values of `--header` and the credentials, which a backend's error may repeat.
     fn without_secrets(self, text: &str) -> String {
         let headers = self.client.headers.iter().map(|(_, value)| value);
-        secrets::mask(text, headers.chain(&self.address.authorization))
+        let mut secrets = Secrets::default();
+        for value in headers.chain(&self.address.authorization) {
+            secrets.add_credential(value);
+        }
+        secrets.mask_except_paths(text)
     }
 
     /// Sends one request, through a proxy if the environment names one.

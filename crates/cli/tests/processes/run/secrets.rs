@@ -29,7 +29,7 @@ use crate::support::members::get;
 use crate::support::waiting::{until, wait_for};
 use crate::support::{electors, log, process};
 
-/// Both the password, even if it is cut, and each line of the key contain this.
+/// The password, even if it is cut, the token and each line of the key contain this.
 const SECRET: &str = "hunt";
 const KEY_LINES: [&str; 3] = [
     "MIGHAgEAMBMGByqGSM49AgEGCCqGSM49AwEHBG0wawIBAQQghunter2hunter2hu",
@@ -37,13 +37,16 @@ const KEY_LINES: [&str; 3] = [
     "hunter2hunter2hunter2A==",
 ];
 
+/// The value of a secret variable of each member. No pattern finds it.
+const TOKEN: &str = "hunter3Zq7Xw2Lp";
+
 /// The user's name tells which failure an output quotes.
 fn url(kind: &str) -> String {
-    format!("postgres://{kind}:hunter2@db/planner")
+    format!("postgres://{kind}:hunter2@db/planner/{TOKEN}")
 }
 
 fn masked(kind: &str) -> String {
-    format!("postgres://{kind}:***@db/planner")
+    format!("postgres://{kind}:***@db/planner/***")
 }
 
 fn pem(separator: &str) -> String {
@@ -148,7 +151,7 @@ fn no_kind_of_failure_exports_a_password() {
 fn member(cluster: &RunCluster, endpoint: &str) -> Command {
     let mut member = cluster.member(Command::new(HUSTINGS), "a");
     member.arg("--single").env("OTEL_EXPORTER_OTLP_ENDPOINT", endpoint);
-    member.env("OTEL_EXPORTER_OTLP_PROTOCOL", "http/protobuf");
+    member.env("OTEL_EXPORTER_OTLP_PROTOCOL", "http/protobuf").env("API_TOKEN", TOKEN);
     member
 }
 
@@ -279,7 +282,7 @@ fn fail_embedded(outputs: &Outputs, endpoint: &str) {
     let mut child = process::child_running(&process::this_binary(), &[], EMBEDDED);
     let directory = tempfile::tempdir().unwrap();
     child.current_dir(&directory).env("OTEL_EXPORTER_OTLP_ENDPOINT", endpoint);
-    child.env("OTEL_EXPORTER_OTLP_PROTOCOL", "http/protobuf");
+    child.env("OTEL_EXPORTER_OTLP_PROTOCOL", "http/protobuf").env("API_TOKEN", TOKEN);
     let output = child.env("OTEL_EXPORTER_OTLP_TIMEOUT", url("variable")).output().unwrap();
     assert!(output.status.success(), "{output:?}");
 

@@ -8,10 +8,10 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::{Addresses, Learned};
+use crate::host::secrets::without_passwords;
 use crate::host::storage::{Storage, StorageError};
 use crate::host::sync::{Arc, Mutex};
 use crate::raft::record::HardState;
-use crate::raft::types::passwords::without_passwords;
 use crate::raft::types::{GroupId, NodeId};
 
 /// The version of the format. Readers ignore fields that they do not know.

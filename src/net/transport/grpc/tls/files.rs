@@ -10,9 +10,9 @@ use webpki::EndEntityCert;
 
 use super::chain::explain;
 use super::{AUTHORITIES, CERTIFICATE, KEY, TlsError, pem_error};
+use crate::host::secrets::without_passwords;
 use crate::net::transport::crypto::pem;
 use crate::net::transport::crypto::rejection::UNUSABLE_KEY;
-use crate::raft::types::passwords::without_passwords;
 
 #[derive(Clone, PartialEq, Eq)]
 pub(super) struct Pem {

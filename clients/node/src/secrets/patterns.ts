@@ -1,4 +1,4 @@
-// Masks the secrets in an error. `src/raft/types/passwords.rs` explains the rules.
+// Masks what looks like a secret. `src/raft/types/passwords.rs` explains the rules.
 
 import { MASK, withoutKeys } from "./pem.js";
 
@@ -22,8 +22,8 @@ const LABEL = /(?<![a-z])(?:bearer +|url: +\/)/gi;
 const PARAMETER = /([?&;])[\w.-]*(?:password|passwd|pwd|key|token|secret|sig|signature)=|password=/gi;
 const HTTP_URL = new RegExp(`https?://(?=((?:(?![/?#]|://|${STRING_GAP}).)*))`, "gis");
 
-/** Replaces each secret with `***`, in linear time. */
-export function withoutPasswords(text: string): string {
+/** Replaces each match with `***`, in linear time. */
+export function maskPatterns(text: string): string {
   const labelled = maskAfterLabels(withoutKeys(text).replace(QUOTED_PASSWORD, `$1${MASK}`));
   return labelled.replace(/[^ \t\n\f\r]+/g, (word) => maskHttpUrls(maskUserinfo(maskParameters(word))));
 }
@@ -92,6 +92,18 @@ function search(pattern: RegExp, text: string, start: number): RegExpExecArray |
 
 function maskUserinfo(word: string): string {
   let masked = "";
+  let copied = 0;
+
+  for (const [start, end] of findPasswords(word)) {
+    masked += word.slice(copied, start) + MASK;
+    copied = end;
+  }
+  return masked + word.slice(copied);
+}
+
+/** Returns the start and the end of each password in `user:password@host`. */
+export function findPasswords(word: string): [number, number][] {
+  const passwords: [number, number][] = [];
   let rest = word;
   let scheme: string | undefined;
 
@@ -100,7 +112,6 @@ function maskUserinfo(word: string): string {
     const after = rest.slice(colon + 1);
     if (after.startsWith("//")) {
       scheme = before.split(/[^\w.+-]/).pop();
-      masked += `${before}://`;
       rest = after.slice(2);
       continue;
     }
@@ -108,10 +119,11 @@ function maskUserinfo(word: string): string {
     const meaning = classify(scheme, before, after);
     const [length, read] = meaning === undefined ? [0, 0] : findPassword(after, meaning);
     scheme = undefined;
-    masked += `${before}:${length > 0 ? MASK : ""}${after.slice(length, read)}`;
+    const start = word.length - after.length;
+    if (length > 0) passwords.push([start, start + length]);
     rest = after.slice(read);
   }
-  return masked + rest;
+  return passwords;
 }
 
 /** Judges a colon by the text around it. Returns `undefined` if no password can follow. */

@@ -1,9 +1,10 @@
-"""Masks the secrets in an error. `src/raft/types/passwords.rs` explains the rules."""
+"""Masks what looks like a secret. `src/raft/types/passwords.rs` explains the rules."""
 
 import re
+from collections.abc import Iterator
 from typing import Literal
 
-from ._pem import MASK, without_keys
+from .pem import MASK, without_keys
 
 # The meaning of the text that follows a colon.
 # - "password": a password, if any `@` follows.
@@ -37,8 +38,8 @@ _LANDMARK = re.compile(
 )
 
 
-def without_passwords(text: str) -> str:
-    """Replaces each secret with `***`, in linear time."""
+def mask_patterns(text: str) -> str:
+    """Replaces each match with `***`, in linear time."""
     text = _mask_after_labels(_QUOTED_PASSWORD.sub(rf"\1{MASK}", without_keys(text)))
     return _WORD.sub(lambda word: _mask_http_urls(_mask_userinfo(_mask_parameters(word[0]))), text)
 
@@ -100,7 +101,18 @@ def _value_end(text: str, start: int, parameter_start: str | None = None) -> int
 
 def _mask_userinfo(word: str) -> str:
     parts = []
-    copied = read = 0
+    copied = 0
+
+    for start, end in find_passwords(word):
+        parts += [word[copied:start], MASK]
+        copied = end
+
+    return "".join(parts) + word[copied:]
+
+
+def find_passwords(word: str) -> Iterator[tuple[int, int]]:
+    """Yields the start and the end of each password in `user:password@host`."""
+    read = 0
     scheme = None
 
     while (colon := word.find(":", read)) >= 0:
@@ -114,10 +126,7 @@ def _mask_userinfo(word: str) -> str:
         end, read = _find_password(word, start, meaning) if meaning else (start, start)
         scheme = None
         if end > start:
-            parts += [word[copied:start], MASK]
-            copied = end
-
-    return "".join(parts) + word[copied:]
+            yield start, end
 
 
 def _classify(scheme: str | None, before: str, after: str) -> _AfterColon | None:

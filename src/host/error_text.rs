@@ -2,9 +2,10 @@
 
 use std::error::Error;
 
-use super::error_marker::{chain, is_marker};
-use super::passwords::without_passwords;
-use super::truncated;
+use crate::host::secrets::without_passwords;
+use crate::raft::message::CallError;
+use crate::raft::types::error_marker::{chain, is_marker};
+use crate::raft::types::truncated;
 
 const SEPARATOR: &str = ": ";
 const ELLIPSIS: &str = "…";
@@ -22,6 +23,18 @@ pub(crate) fn with_causes(error: &(dyn Error + 'static)) -> String {
         }
     }
     without_passwords(&text)
+}
+
+impl CallError {
+    /// Masks the text, in which a custom transport may quote its broker's URL.
+    pub(crate) fn masked(mut self) -> CallError {
+        if let CallError::Unreachable(text) | CallError::Tls(text) | CallError::Malformed(text) =
+            &mut self
+        {
+            *text = without_passwords(text);
+        }
+        self
+    }
 }
 
 /// Replaces control characters, so that a text cannot start a line of its own in a log.

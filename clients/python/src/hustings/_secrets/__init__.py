@@ -1,0 +1,23 @@
+"""Masks the secrets in an error. `src/host/secrets.rs` explains the rules."""
+
+import functools
+import os
+
+from .patterns import mask_patterns
+from .values import Values
+from .variables import secrets
+
+
+def without_passwords(text: str) -> str:
+    """Replaces each secret with `***`, in linear time. Call it before the text is shortened."""
+    # A program may load a `.env` file late, and another thread may delete a variable right now.
+    values = _values_of(tuple((name, os.environ.get(name, "")) for name in list(os.environ)))
+
+    # A pattern may take only a part of a known value, so whole values go first. A fragment may be
+    # the label by which a pattern finds another secret, so fragments go last.
+    return values.mask(mask_patterns(values.mask(text, "whole")), "fragments")
+
+
+@functools.lru_cache(maxsize=1)
+def _values_of(variables: tuple[tuple[str, str], ...]) -> Values:
+    return Values(secret for name, value in variables for secret in secrets(name, value))
