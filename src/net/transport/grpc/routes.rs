@@ -16,7 +16,7 @@ use tonic::codegen::http::uri::Authority;
 use tonic::codegen::http::{Method, Request, Response, StatusCode, Version};
 
 use super::journal::{self, Downloads, JOURNAL};
-use super::local_user::{self, Ends};
+use super::local_user::LocalUser;
 use super::order_log::{OrderLog, Received};
 use super::response::{JSON, NO_GROUP, metrics_response, respond, text_response};
 use super::security::{LOOPBACK_OPERATOR, Rights};
@@ -42,7 +42,6 @@ const NOT_RENDERED: &str =
     "the metrics could not be rendered: see the member's log, and restart it if this lasts";
 const NO_ORIGIN: &str = "requests with an Origin header are refused, so that web pages cannot use this port: remove the header";
 const NO_HTTP1: &str = "admin commands are not accepted over HTTP/1, so that web pages cannot send them: use the `hustings` command, or curl --http2-prior-knowledge";
-const OTHER_USER: &str = "only this member's user and root may send it admin commands or read its journal: use sudo, or set `local_admin` on the member to admit every local process";
 const OTHER_HOST: &str = "this member listens on loopback, and the Host header names another host: use localhost or an IP address";
 
 /// Whether a request goes to the gRPC services, which answer `UNIMPLEMENTED` to unknown methods.
@@ -71,7 +70,7 @@ fn names_grpc_service(request: &Request<Incoming>) -> bool {
 pub(super) async fn rights(
     of_caller: Rights,
     security: &Security,
-    ends: Option<Ends>,
+    user: Option<&LocalUser>,
     request: &Request<Incoming>,
 ) -> Rights {
     let is_rebound = security.is_loopback()
@@ -81,12 +80,12 @@ pub(super) async fn rights(
         return Rights::Probe(OTHER_HOST);
     }
 
-    // Finding the user is slow, so probes do without.
-    if matches!(security, Security::Loopback) && matches!(request.uri().path(), ORDER | JOURNAL) {
-        let Some(ends) = ends else { return Rights::Status(OTHER_USER) };
-        if !local_user::is_own_or_root(ends).await {
-            return Rights::Status(OTHER_USER);
-        }
+    // The probes and the metrics are the same for every user.
+    if matches!(request.uri().path(), JOURNAL | ORDER)
+        && let Some(user) = user
+        && let Err(refusal) = user.check().await
+    {
+        return Rights::Status(refusal.message());
     }
     of_caller
 }

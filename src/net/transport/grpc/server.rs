@@ -40,11 +40,11 @@ use super::codec::ElectionCodec;
 use super::error::status_of_handle;
 use super::frames::{Framed, OFFER, PREFACE};
 use super::journal::Downloads;
-use super::local_user::Ends;
+use super::local_user::{LocalUser, UserCheck};
 use super::metered::MeteredStream;
 use super::net::{Listener, Stream};
 use super::peers::Peers;
-use super::security::{Caller, Rights};
+use super::security::{Caller, Rights, Security};
 use super::service::kind_at;
 use super::status::ORDER;
 use super::tasks::{ConnectionTasks, Spawner};
@@ -84,6 +84,8 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(10);
 
 /// Accepts connections forever. Dropping the future closes the listener and every connection.
 pub(super) async fn serve(listener: Listener, inbox: Inbox, peers: Arc<Peers>) {
+    let user_check = matches!(peers.security(), Security::Loopback)
+        .then(|| Arc::new(UserCheck::start(listener.local_addr().ok())));
     let server = Arc::new(ServerState::new(peers));
     let mut connections = Connections::new();
     let accepts = Scheduler::new();
@@ -97,8 +99,9 @@ pub(super) async fn serve(listener: Listener, inbox: Inbox, peers: Arc<Peers>) {
                 Ok(stream) => {
                     let client = Arc::new(Client::new(server.clone(), stream.peer_ip()));
                     let activity = Arc::new(Activity::new());
+                    let user = user_check.clone().map(|check| LocalUser::new(check, stream.ends()));
                     let serving =
-                        connection(stream, inbox.clone(), client.clone(), activity.clone());
+                        connection(stream, user, inbox.clone(), client.clone(), activity.clone());
                     let admission = async { connections.admit(client, activity, serving) };
                     scheduler::run(|| &accepts, admission).await;
                 }
@@ -113,13 +116,18 @@ pub(super) async fn serve(listener: Listener, inbox: Inbox, peers: Arc<Peers>) {
 }
 
 /// Serves one connection: runs the handshake, and then the protocol that the client speaks.
-async fn connection(stream: Stream, inbox: Inbox, client: Arc<Client>, activity: Arc<Activity>) {
+async fn connection(
+    stream: Stream,
+    user: Option<LocalUser>,
+    inbox: Inbox,
+    client: Arc<Client>,
+    activity: Arc<Activity>,
+) {
     let serving = async {
         if stream.set_nodelay().is_err() {
             return;
         }
 
-        let ends = stream.ends();
         let unheard = inbox.admission().expect_request();
         let peers = client.server().peers().clone();
         let accepted = tokio::time::timeout(HANDSHAKE_MAX, peers.security().accept(stream)).await;
@@ -135,7 +143,7 @@ async fn connection(stream: Stream, inbox: Inbox, client: Arc<Client>, activity:
         }
 
         let mut framed = Framed::new(MeteredStream::new(stream, activity, inbox.traffic().clone()));
-        let session = Session { inbox, peers, caller, ends, refusals: Mutex::default() };
+        let session = Session { inbox, peers, caller, user, refusals: Mutex::default() };
         // `OFFER` is HTTP/2's `PREFACE` followed by a private setting that asks for frames.
         match tokio::time::timeout(PREFACE_MAX, framed.begins_with(OFFER)).await {
             Ok(Ok(true)) => frame_server::serve(framed, session, client.clone(), unheard).await,
@@ -297,7 +305,8 @@ impl Router {
     ) -> http::Response<bodies::Response> {
         let answer = if !is_grpc {
             let security = self.client.server().peers().security();
-            let rights = routes::rights(self.rights, security, self.session.ends, &request).await;
+            let user = self.session.user.as_ref();
+            let rights = routes::rights(self.rights, security, user, &request).await;
             let order_log = &self.client.server().order_log;
             routes::answer(&self.inbox, &rights, &self.downloads, order_log, request).await
         } else if health::is_health_request(&request) {
@@ -328,7 +337,8 @@ struct Session {
     inbox: Inbox,
     peers: Arc<Peers>,
     caller: Caller,
-    ends: Option<Ends>,
+    /// `None` if the mode of security does not depend on the user.
+    user: Option<LocalUser>,
     refusals: Mutex<RateLimit>,
 }
 
