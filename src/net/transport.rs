@@ -4,7 +4,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::observe::status::{NotDone, Order};
+use crate::observe::status::{NotDone, Order, Reader};
 use crate::raft::message::{CallError, Reply, Request};
 use crate::raft::types::{NodeId, TraceContext};
 
@@ -182,8 +182,8 @@ pub(crate) trait AdminService: Send + Sync + 'static {
     fn leads(&self, group: Option<&str>) -> Option<bool>;
     /// Like `leads`, with a JSON object that describes the leader. Never cached.
     fn leader(&self, group: Option<&str>) -> Option<(bool, serde_json::Value)>;
-    /// The [`Status`](crate::status::Status) as JSON.
-    fn status(&self, group: Option<String>) -> Boxed<'_, Option<Arc<str>>>;
+    /// The [`Status`](crate::status::Status) as JSON, with the texts that `reader` may see.
+    fn status(&self, group: Option<String>, reader: Reader) -> Boxed<'_, Option<Arc<str>>>;
     /// The journal of all groups, if the member keeps one.
     fn journal(&self) -> Option<crate::observe::journal::Source>;
     /// Asks for the metrics in Prometheus's text format, if the member serves them.

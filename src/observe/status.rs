@@ -22,6 +22,7 @@ mod jobs;
 pub(crate) mod order;
 mod rating;
 mod requests;
+mod withheld;
 
 use std::collections::BTreeMap;
 
@@ -34,6 +35,7 @@ pub use jobs::{
 };
 pub(crate) use order::{NotDone, Order};
 pub use requests::RequestsStatus;
+pub(crate) use withheld::Reader;
 
 use crate::raft::types::{ClusterId, GroupId, NodeId};
 
@@ -127,6 +129,10 @@ pub struct Status {
     pub other_clusters: Vec<String>,
     /// The last elections that it has seen, the oldest first.
     pub elections: Vec<ElectionStatus>,
+    /// Whether a notice stands in the place of each error text, because another user of the host
+    /// has asked on a loopback port. Absent in JSON otherwise.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub texts_withheld: bool,
 }
 
 /// The last known state of one member, as seen by the reporting member.

@@ -3,6 +3,7 @@
 //! The transport calls it through the trait `AdminService`, whose methods return `None` for an
 //! unknown group. Each group has an `Elector`, which is a handle to a `Shared`.
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
@@ -13,7 +14,7 @@ use super::panicked::Panicked;
 use super::{Elector, Leadership, Shared, admin_commands};
 use crate::net::transport::{AdminService, Boxed};
 use crate::observe::journal;
-use crate::observe::status::{NotDone, Order};
+use crate::observe::status::{NotDone, Order, Reader};
 use crate::raft::types::{GroupId, NodeId, Term, Time, millis};
 #[cfg(feature = "service")]
 use crate::telemetry::MetricsPage;
@@ -33,7 +34,7 @@ struct ServedGroup {
     group: GroupId,
     shared: Weak<Shared>,
     panicked: Arc<OnceLock<Panicked>>,
-    cache: Mutex<Option<CachedStatus>>,
+    cache: Mutex<BTreeMap<Reader, CachedStatus>>,
 }
 
 /// A status as JSON. It is stale after `STATUS_CACHE_TTL`, or when the leader or term changes.
@@ -50,7 +51,7 @@ impl AdminHandler {
             group: elector.group().clone(),
             shared: Arc::downgrade(&elector.shared),
             panicked: elector.shared.panicked.clone(),
-            cache: Mutex::new(None),
+            cache: Mutex::default(),
         };
         AdminHandler {
             groups: electors.iter().map(served).collect(),
@@ -133,7 +134,7 @@ impl AdminService for AdminHandler {
         Some((lead.is_some(), answer))
     }
 
-    fn status(&self, group: Option<String>) -> Boxed<'_, Option<Arc<str>>> {
+    fn status(&self, group: Option<String>, reader: Reader) -> Boxed<'_, Option<Arc<str>>> {
         Box::pin(async move {
             let served = self.find_group(group.as_deref())?;
             // Held while the status is built, so that concurrent requests share the result.
@@ -146,7 +147,7 @@ impl AdminService for AdminHandler {
 
             let view = elector.view();
             let now = elector.shared.clock.now();
-            if let Some(cached) = &*cache
+            if let Some(cached) = cache.get(&reader)
                 && now.since(cached.at) < STATUS_CACHE_TTL
                 && cached.leader == view.leader
                 && cached.term == view.term
@@ -154,9 +155,9 @@ impl AdminService for AdminHandler {
                 return Some(cached.text.clone());
             }
 
-            let mut status = elector.status().await;
+            let mut status = elector.status_for(reader).await;
             if let Some(panicked) = panicked {
-                status = panicked.status(status);
+                status = panicked.status(status, reader);
             }
             status.groups = self
                 .groups
@@ -165,10 +166,11 @@ impl AdminService for AdminHandler {
                 .map(|other| other.group.clone())
                 .collect();
 
-            let text: Arc<str> = status.to_json().into();
+            let text: Arc<str> = reader.to_json(&status).into();
             let at = elector.shared.clock.now();
-            *cache =
-                Some(CachedStatus { at, leader: view.leader, term: view.term, text: text.clone() });
+            let cached =
+                CachedStatus { at, leader: view.leader, term: view.term, text: text.clone() };
+            cache.insert(reader, cached);
             Some(text)
         })
     }
@@ -196,7 +198,7 @@ impl AdminService for AdminHandler {
 
             // Clear the caches, so that the next status shows the command's effect.
             for served in &self.groups {
-                *served.cache.lock().await = None;
+                served.cache.lock().await.clear();
             }
             Some(done)
         })

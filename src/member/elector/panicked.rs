@@ -5,7 +5,7 @@
 
 use super::{Shared, StopReason};
 use crate::observe::observer::STATUS_LEN_MAX;
-use crate::observe::status::Status;
+use crate::observe::status::{Reader, Status};
 use crate::raft::event::Role;
 use crate::raft::types::passwords::without_passwords;
 use crate::raft::types::{GroupId, Term, error_text};
@@ -39,8 +39,9 @@ impl Shared {
 
 impl Panicked {
     /// Returns the group's status, given that of any group of the same member.
-    pub(super) fn status(&self, of_member: Status) -> Status {
+    pub(super) fn status(&self, of_member: Status, reader: Reader) -> Status {
         let Panicked { group, term, message } = self;
+        let message = reader.text(message);
         Status {
             group: group.clone(),
             role: Role::Stopped.code().to_owned(),
@@ -66,6 +67,30 @@ impl Panicked {
             other_clusters: Vec::new(),
             elections: Vec::new(),
             ..of_member
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn only_a_trusted_reader_gets_the_message() {
+        let of_member = json!({
+            "version": "v", "cluster": "c", "group": "g", "node": "a", "role": "r", "term": 1,
+            "health": "h", "ready": true, "working": "no", "members": [], "conditions": [],
+            "elections": [],
+        });
+        let of_member: Status = serde_json::from_value(of_member).expect("a status");
+        let group = of_member.group.clone();
+        let panicked = Panicked { group, term: Term(1), message: "private".to_owned() };
+
+        for (reader, is_shown) in [(Reader::Trusted, true), (Reader::Stranger, false)] {
+            let json = reader.to_json(&panicked.status(of_member.clone(), reader));
+            assert_eq!(json.contains("private"), is_shown, "{json}");
         }
     }
 }

@@ -13,7 +13,7 @@ use crate::observe::observer::explain::ElectionSummary;
 use crate::observe::observer::{Connection, DiskState};
 use crate::observe::status::{
     CommandStatus, ConditionStatus, ElectionStatus, FailureStatus, FaultStatus, JobOrderStatus,
-    JobStatus, MemberStatus, OwnJobStatus, Status, WorkStatus,
+    JobStatus, MemberStatus, OwnJobStatus, Reader, Status, WorkStatus,
 };
 use crate::raft::event::Role;
 use crate::raft::types::{NodeId, Term, Time, millis};
@@ -34,14 +34,19 @@ impl Elector {
     /// # Cancel safety
     /// Cancel safe: it only reads.
     pub async fn status(&self) -> Status {
-        let status = self.running_status().await;
+        self.status_for(Reader::Trusted).await
+    }
+
+    /// Only [`Reader::to_json`] makes the result fit for a stranger.
+    pub(super) async fn status_for(&self, reader: Reader) -> Status {
+        let status = self.running_status(reader).await;
         match self.shared.panicked.get() {
-            Some(panicked) => panicked.status(status),
+            Some(panicked) => panicked.status(status, reader),
             None => status,
         }
     }
 
-    async fn running_status(&self) -> Status {
+    async fn running_status(&self, reader: Reader) -> Status {
         let Shared { handle, group, recent, clock, telemetry, .. } = &*self.shared;
         let state = clock.timeout(STATE_TIMEOUT, self.collective_state()).await.flatten();
 
@@ -49,7 +54,8 @@ impl Elector {
         let readiness = self.readiness();
         let now = clock.now();
         let elections = recent.elections(group);
-        let conditions = self.conditions();
+        let conditions =
+            Vec::from_iter(self.conditions().into_iter().map(|it| reader.condition(it)));
         let gauges = handle.gauges.driver_gauges();
         let jobs = handle.running_work.jobs().clone();
         let orders = jobs.table().into_iter().flat_map(|table| &table.orders);
@@ -98,7 +104,11 @@ impl Elector {
                 .iter()
                 .map(|one| condition_status(one, now, gauges.has_custom_transport()))
                 .collect(),
-            elections: elections.iter().map(|election| election_status(election, now)).collect(),
+            elections: elections
+                .iter()
+                .map(|election| election_status(election, now, reader))
+                .collect(),
+            texts_withheld: reader == Reader::Stranger,
         }
     }
 
@@ -294,11 +304,11 @@ fn condition_status(
     }
 }
 
-fn election_status(election: &ElectionSummary, now: Time) -> ElectionStatus {
+fn election_status(election: &ElectionSummary, now: Time, reader: Reader) -> ElectionStatus {
     ElectionStatus {
         candidate: election.candidate.clone(),
         term: election.term.0,
         ago_ms: millis(now.since(election.started)),
-        told: election.to_string(),
+        told: reader.election(election),
     }
 }

@@ -81,7 +81,7 @@ pub(super) async fn rights(
     }
 
     // The probes and the metrics are the same for every user.
-    if matches!(request.uri().path(), JOURNAL | ORDER)
+    if matches!(request.uri().path(), STATUS | JOURNAL | ORDER)
         && let Some(user) = user
         && let Err(refusal) = user.check().await
     {
@@ -163,7 +163,7 @@ async fn status(inbox: &Inbox, rights: &Rights, group: Option<String>) -> Respon
     }
 
     let status = match inbox.admin_service() {
-        Some(admin_service) => admin_service.status(group).await,
+        Some(admin_service) => admin_service.status(group, rights.reader()).await,
         None => None,
     };
     match status {

@@ -11,6 +11,7 @@ use super::net::Stream;
 #[cfg(feature = "tls-no-provider")]
 use super::tls::{CertificateNames, Tls};
 use crate::net::transport::TransportError;
+use crate::observe::status::Reader;
 use crate::raft::types::NodeId;
 
 #[cfg(feature = "tls-no-provider")]
@@ -26,7 +27,8 @@ pub(super) const LOOPBACK_OPERATOR: &str = "(loopback client)";
 #[non_exhaustive]
 pub enum Security {
     /// Plaintext between addresses of this machine; anything beyond loopback is refused. On Linux,
-    /// only this process's user and root may send admin commands or read the journal.
+    /// only this process's user and root may send admin commands, or read the journal and the
+    /// status's error texts.
     #[default]
     Loopback,
     /// Plaintext everywhere: anyone who reaches the port can vote.
@@ -58,9 +60,10 @@ pub(super) enum Caller {
 pub(super) enum Rights {
     /// May get a yes or no from the health probes. Holds the message for refusing more.
     Probe(&'static str),
-    /// May also read the status and the metrics. Holds the message for refusing more.
+    /// May also read the metrics, and the status without its error texts. Holds the message for
+    /// refusing more.
     Status(&'static str),
-    /// May also read the journal. Holds the message for refusing more.
+    /// May also read those texts and the journal. Holds the message for refusing more.
     Read(&'static str),
     /// May also send admin commands. Holds the operator's name, for the log.
     Admin(Arc<str>),
@@ -71,6 +74,13 @@ impl Rights {
         match self {
             Rights::Probe(reason) => Err(reason),
             Rights::Status(_) | Rights::Read(_) | Rights::Admin(_) => Ok(()),
+        }
+    }
+
+    pub(super) fn reader(&self) -> Reader {
+        match self {
+            Rights::Probe(_) | Rights::Status(_) => Reader::Stranger,
+            Rights::Read(_) | Rights::Admin(_) => Reader::Trusted,
         }
     }
 

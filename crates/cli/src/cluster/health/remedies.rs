@@ -143,7 +143,8 @@ fn has_recovered(group: &Group, situation: &Situation<'_>) -> bool {
 
     let mut reporters =
         group.statuses.values().filter(|it| situation.reporters.contains(it.node.as_str()));
-    reporters.all(|status| is_over(status) == Some(true))
+    // Withheld texts are all alike, so they do not show which job has failed.
+    reporters.all(|status| !status.texts_withheld && is_over(status) == Some(true))
 }
 
 /// An application that is down or has not been asked may have jobs.

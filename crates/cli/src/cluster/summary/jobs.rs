@@ -99,6 +99,11 @@ fn cut_off_attempts(job: &JobStatus) -> u32 {
 
 /// Whether the last failure of the member's work is one of the [`errors`].
 pub(crate) fn explains_last_failure(group: &Group, status: &Status) -> bool {
+    // Withheld texts are all alike.
+    if status.texts_withheld {
+        return false;
+    }
+
     let failure = status.work.as_ref().and_then(|work| work.last_failure.as_ref());
     let mut errors = jobs::of(group).iter().filter_map(|job| job.error.as_deref());
     failure.is_some_and(|failure| errors.any(|error| failure.message.ends_with(error)))

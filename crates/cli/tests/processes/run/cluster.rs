@@ -222,6 +222,28 @@ pub(super) fn with_signals(option: &str) -> Command {
     command
 }
 
+/// Runs `hustings` under a seccomp filter that fails system call `number` with EINVAL. With
+/// `first`, only calls with that first argument fail.
+#[cfg(target_arch = "x86_64")]
+pub(super) fn with_failing_syscall(number: u32, first: Option<u32>) -> Command {
+    // The BPF steps: load and compare the call's number, load and compare its first argument,
+    // return EINVAL, allow. The `prctl` calls are `PR_SET_NO_NEW_PRIVS` and `PR_SET_SECCOMP`.
+    const FILTER: &str = "import ctypes, os, struct, sys
+number, first = int(sys.argv[1]), int(sys.argv[2])
+steps = [(0x20, 0, 0, 0), (0x15, 0, 3, number), (0x20, 0, 0, 16),
+         (0x15, 0, int(first >= 0), max(first, 0)), (6, 0, 0, 0x50016), (6, 0, 0, 0x7FFF0000)]
+code = ctypes.create_string_buffer(b''.join(struct.pack('HBBI', *step) for step in steps))
+prctl = ctypes.CDLL(None).prctl
+assert prctl(38, 1, 0, 0, 0) == 0
+assert prctl(22, 2, struct.pack('HP', len(steps), ctypes.addressof(code)), 0, 0) == 0
+os.execv(sys.argv[3], sys.argv[3:])";
+
+    let mut command = Command::new("python3");
+    let first = first.map_or("-1".to_owned(), |first| first.to_string());
+    command.args(["-c", FILTER, &number.to_string(), &first, HUSTINGS]);
+    command
+}
+
 pub(super) fn with_script<'a>(command: &'a mut Command, script: &str) -> &'a mut Command {
     command.args(["--", "sh", "-c", &format!("{PRELUDE}{script}")])
 }
