@@ -67,7 +67,7 @@ export async function enter(
 
 /**
  * Calls `body` in a transaction, unless a newer leader has written to the resource. Only queries
- * through its argument are fenced. Inside `body`, `pool.query` can only read, and `pool.connect` rejects.
+ * through its argument are fenced. Inside `body`, the pool's other connections can only read.
  *
  * It commits when `body` resolves, and rolls back when it rejects. If the client is already in a
  * transaction, it joins that, and the fence holds until you commit.

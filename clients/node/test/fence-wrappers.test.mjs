@@ -1,6 +1,7 @@
 // The fence tells a pool from a connection in any wrapper, or refuses the call.
 
 import assert from "node:assert/strict";
+import { EventEmitter } from "node:events";
 import { test } from "node:test";
 
 import { enter, transaction } from "hustings/fence";
@@ -38,6 +39,26 @@ function answeringAll(real) {
   return new Proxy({}, { get: (own, name) => (own[name] ??= (...rest) => real[name]?.(...rest)) });
 }
 
+/** Shows nothing of its pool: it has its own events, and returns only rows. */
+class Repository extends EventEmitter {
+  totalCount = 0;
+  #pool;
+
+  constructor(pool) {
+    super();
+    this.#pool = pool;
+  }
+
+  connect() {
+    return this.#pool.connect();
+  }
+
+  async query(...rest) {
+    await null;
+    return (await this.#pool.query(...rest)).rows;
+  }
+}
+
 async function database(t, Pool = pg.Pool) {
   const pool = new Pool(SERVER);
   const client = new pg.Client(SERVER);
@@ -56,6 +77,11 @@ async function database(t, Pool = pg.Pool) {
   const warnings = () => mock.calls.map((call) => call.arguments[0]);
   const committed = async () => (await observer.query("SELECT number FROM orders ORDER BY 1")).rows.map((row) => row.number);
   return { pool, client, borrowed, observer, warnings, committed };
+}
+
+async function withConnection(pool, use) {
+  const client = await pool.connect();
+  return use(client).finally(() => client.release());
 }
 
 /** A request writes 1 while a block is open, which writes 9 and fails. */
@@ -87,6 +113,12 @@ const pools = {
   "a frozen facade": (pool) => Object.freeze({ ...facade(pool, "connect"), totalCount: 0 }),
   "a mock whose totalCount is no number": (pool) => ({ ...facade(pool, "connect"), totalCount: undefined }),
   "a subclass": (pool) => pool,
+  "a transparent Proxy": (pool) => new Proxy(pool, {}),
+  "a facade without off": (pool) => ({ ...facade(pool, "connect"), totalCount: 0, off: undefined }),
+  "a facade whose off returns nothing": (pool) => ({ ...facade(pool, "connect"), totalCount: 0, off: () => undefined }),
+  "a facade of bound methods": (pool) => ({ totalCount: 0, on() {}, connect: pool.connect.bind(pool), query: pool.query.bind(pool) }),
+  "a class with its own events": (pool) => new Repository(pool),
+  "a facade that wraps its clients": (pool) => ({ ...facade(pool), totalCount: 0, connect: async () => facade(await pool.connect(), "release") }),
 };
 
 for (const [shape, wrap] of Object.entries(pools)) {
@@ -115,20 +147,40 @@ for (const [shape, wrap] of Object.entries(pools)) {
     assert.deepEqual(await committed(), [1, 1, 2]);
   });
 
-  // The first leads to no object whose `connect` could be replaced.
-  if (shape !== "a Proxy with only get") {
-    test(`a block cannot write through ${shape}`, async (t) => {
-      const { pool, committed } = await database(t);
-      const db = wrap(pool);
-      await enter(db, "orders", leader(1), PATIENT);
+  for (const isWrapperPassed of [true, false]) {
+    test(`a block on ${isWrapperPassed ? shape : `the pool behind ${shape}`} only reads through either`, async (t) => {
+      const { pool, observer, committed, warnings } = await database(t);
+      await enter(observer, "orders", leader(1), PATIENT);
+      const wrapper = wrap(pool);
+      const db = isWrapperPassed ? wrapper : pool;
+      const earlier = warnings();
 
-      await assert.rejects(fenced(db, 1, () => add(db, 9)), { code: "25006" });
-      await add(db, 1);
+      for (const way of [wrapper, pool]) {
+        await assert.rejects(fenced(db, 1, () => add(way, 9)), { code: "25006" });
+        await assert.rejects(fenced(db, 1, () => withConnection(way, (other) => add(other, 9))), { code: "25006" });
+        await fenced(db, 1, () => way.query("TABLE orders"));
+        await failBesideRequest(db, way);
+      }
 
-      assert.deepEqual(await committed(), [1]);
+      assert.deepEqual([await committed(), warnings()], [[1, 1], earlier]);
     });
   }
 }
+
+test("a wrapper that hides its pool for good gets one warning, and works", async (t) => {
+  const { pool, observer, committed, warnings } = await database(t);
+  await enter(observer, "orders", leader(1), PATIENT);
+  async function connect() {
+    const client = await pool.connect();
+    return { ...facade(client), release: () => void Promise.resolve().then(() => client.release()) };
+  }
+  const db = { ...facade(pool), totalCount: 0, off: undefined, connect };
+  const earlier = warnings().length;
+
+  await Promise.all([1, 2].map((number) => fenced(db, 1, (client) => add(client, number))));
+
+  assert.deepEqual([await committed(), warnings().length - earlier], [[1, 2], 1]);
+});
 
 const connections = {
   "a Client": ({ client }) => client,
@@ -216,7 +268,7 @@ test("proxies of one pool share one wrapper of connect, which guards each", asyn
   const { connect } = pool;
 
   for (const db of [new Proxy(pool, { get: late(pool) }), new Proxy(pool, {})]) {
-    await assert.rejects(fenced(db, 1, () => db.connect()), /only to read/);
+    await assert.rejects(fenced(db, 1, () => add(db, 9)), { code: "25006" });
   }
 
   assert.equal(pool.connect, connect);

@@ -1,7 +1,7 @@
 // Borrows a connection of a pool for one fenced call.
 
-import { events } from "../builtins.js";
-import { guardPool } from "./pool-guard.js";
+import { isPgPool, releaseToPool } from "./kind.js";
+import { guardedPoolOf, guardPool, type PgPool } from "./pool-guard.js";
 import { listening, openBlocks, outsideBlocks, type Pool, type PoolClient, Session } from "./session.js";
 
 export interface ObservablePool extends Pool {
@@ -18,12 +18,16 @@ export interface Request {
   abortError(): Error;
 }
 
+/** The pool behind each wrapper that also wraps the pool's clients. Undefined if there is none of pg. */
+const hiddenPools = new WeakMap<Pool, PgPool | undefined>();
+/** For each signal, the functions that end the waits for a pool. */
+const waiters = new WeakMap<AbortSignal, Set<() => void>>();
+
 /** `db` is what the caller has passed: the `pool`, or a wrapper of it. */
 export async function borrowing<T>(db: Pool, pool: ObservablePool, request: Request, use: (session: Session) => Promise<T>): Promise<T> {
-  guardPool(pool);
-
-  const client = await connect(db, request);
+  const { client, guarded } = await connectGuarded(db, pool, request);
   const session = new Session(client, request.resource, pool);
+  session.guarded = guarded;
 
   let isReleased = false;
   function release(destroy: boolean): void {
@@ -53,6 +57,28 @@ export async function borrowing<T>(db: Pool, pool: ObservablePool, request: Requ
   }
 }
 
+/** Resolves to a client, once the pool of pg that it comes from is guarded. */
+async function connectGuarded(db: Pool, pool: Pool, request: Request): Promise<{ client: PoolClient; guarded: PgPool | undefined }> {
+  if (isPgPool(pool)) guardPool(pool);
+
+  const first = await connect(db, request);
+  const known = guardedPoolOf(first) ?? hiddenPools.get(db);
+  if (known !== undefined || hiddenPools.has(db)) return { client: first, guarded: known };
+
+  // The wrapper does not show its pool, so this client is spent on finding it.
+  const found = outsideBlocks(() => releaseToPool(first));
+  const guarded = found && guardPool(found);
+  if (guardedPoolOf(first) === undefined) hiddenPools.set(db, guarded);
+  if (guarded === undefined) {
+    console.warn(
+      "hustings: the fence finds no Pool of pg behind db, so it cannot refuse a block's unfenced " +
+        "write through that pool. Pass the Pool itself, or let the wrapper's `off` return it",
+    );
+  }
+
+  return { client: await connect(db, request), guarded };
+}
+
 /** pg cannot withdraw a request for a connection, so one that arrives too late is given back. */
 async function connect(pool: Pool, request: Request): Promise<PoolClient> {
   const { signal } = request;
@@ -68,12 +94,24 @@ async function connect(pool: Pool, request: Request): Promise<PoolClient> {
       else resolve(client);
     }
 
-    // Any number of calls may wait, and Node warns of more than ten listeners.
-    if (signal) events.setMaxListeners(0, signal);
-    signal?.addEventListener("abort", onAbort);
+    const waiting = signal && waitersOf(signal);
+    waiting?.add(onAbort);
     outsideBlocks(() => {
       const connecting = (pool.connect() as Promise<PoolClient>).then(onConnect, reject);
-      void connecting.finally(() => signal?.removeEventListener("abort", onAbort));
+      void connecting.finally(() => waiting?.delete(onAbort));
     });
   });
+}
+
+/** One listener serves all calls, because adding a listener walks the list of the others. */
+function waitersOf(signal: AbortSignal): Set<() => void> {
+  const known = waiters.get(signal);
+  if (known !== undefined) return known;
+
+  const waiting = new Set<() => void>();
+  waiters.set(signal, waiting);
+  signal.addEventListener("abort", () => {
+    for (const onAbort of waiting) onAbort();
+  });
+  return waiting;
 }

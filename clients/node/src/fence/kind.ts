@@ -1,6 +1,8 @@
 // Tells a pool from a connection, each by what it has. Both have `query`, `connect`, `on` and `off`.
 
-import { lenders } from "./session.js";
+import { events } from "../builtins.js";
+import type { PgPool } from "./pool-guard.js";
+import { lenders, type PoolClient } from "./session.js";
 
 /**
  * Throws for an object that shows neither. If it forwarded to a pool, a `BEGIN` would stay open for
@@ -37,6 +39,31 @@ export function poolBehind<P extends object>(db: P): P {
   const off = read(db, "off");
   const emitter: unknown = typeof off === "function" ? Reflect.apply(off, db, ["error", poolBehind]) : undefined;
   return emitter instanceof Object && "totalCount" in emitter ? (emitter as P) : db;
+}
+
+export function isPgPool(db: object): db is PgPool {
+  return Array.isArray(read(db, "_clients"));
+}
+
+/**
+ * Releases the client, and returns the pool that has taken it back. That finds the pool behind any
+ * wrapper. A client has no reference to its pool, but the pool emits an event during the release.
+ */
+export function releaseToPool(client: PoolClient): PgPool | undefined {
+  const emitters: object[] = [];
+  const prototype = events.prototype as { emit: (...parameters: unknown[]) => boolean };
+  const { emit } = prototype;
+
+  prototype.emit = function (...parameters) {
+    if (parameters[0] === "release") emitters.push(this);
+    return emit.apply(this, parameters);
+  };
+  try {
+    client.release(false);
+  } finally {
+    prototype.emit = emit;
+  }
+  return emitters.find(isPgPool);
 }
 
 function showsConnection(db: object): boolean {

@@ -4,6 +4,7 @@
 import { inspect } from "../builtins.js";
 import { borrowing, type ObservablePool, type Request } from "./borrowing.js";
 import { isPool, poolBehind } from "./kind.js";
+import { guardedPoolOf } from "./pool-guard.js";
 import { type Client, lenders, listening, openBlocks, type Pool, Session, turns } from "./session.js";
 
 /** Calls `use` with a connection of `db` that no other fenced call is using. */
@@ -42,6 +43,7 @@ async function withClient<T>(db: Client, request: Request, use: (session: Sessio
 
   // The stack is taken at once, because after an `await` it lacks the callers that do not await.
   const session = new Session(client, request.resource, outer?.pool, outer, new Error("the fence was called here"));
+  session.guarded = outer?.guarded ?? guardedPoolOf(client);
 
   // Without turns, a concurrent job would join this one's transaction, and share its rollback.
   const result = (turns.get(outer ?? client) ?? Promise.resolve()).then(() => listening(session, use));

@@ -1,101 +1,120 @@
 // Keeps a fenced block from writing through its pool. Such a write would be unfenced, and would
 // commit even if the block fails.
+//
+// The guard sits on the `query` of each of the pool's connections, which every wrapper and ORM ends
+// up calling. It knows the block from the async context.
 
-import { codeOf, explain } from "./limits.js";
-import { openBlocks, outsideBlocks, type Pool, type PoolClient } from "./session.js";
+import { type Callback, type Query, wrapCallbacks } from "./query.js";
+import { Reader } from "./read-only.js";
+import { type Client, inTheseBlocks, isFenceQuery, outsideBlocks, uncommittedBlocks } from "./session.js";
 
-type Connect = (...parameters: unknown[]) => unknown;
-type Release = (error?: unknown) => void;
-type OnConnect = (error: unknown, client?: PoolClient, release?: Release) => void;
-
-const READ_ONLY = "25006";
-const RULE =
-  "a fenced block may use its pool only to read, with pool.query. Use the block's client, as in " +
-  "drizzle(client), or a second pool for writes that must not roll back with the block";
-
-const guardedPools = new WeakSet<Pool>();
-/** For each of our wrappers of `connect`, the objects that lead to it: a pool, and proxies of that pool. */
-const wrappers = new WeakMap<Connect, WeakSet<Pool>>();
-
-/**
- * Wraps the pool's `connect`, which `pool.query` calls too. The event "acquire" would not do: pg emits
- * it in a later tick, without the caller's stack, and for a full pool in the context of other code.
- */
-export function guardPool(pool: Pool): void {
-  if (guardedPools.has(pool)) return;
-  guardedPools.add(pool);
-
-  // Instrumentation may replace the prototype's method later, so each call looks it up. An own method
-  // comes from its descriptor, because a `get` trap may return a function that would call our wrapper.
-  const own = Reflect.getOwnPropertyDescriptor(pool, "connect");
-  const original = (own ? { connect: own.value as unknown } : Reflect.getPrototypeOf(pool)) as { connect: Connect } | null;
-
-  // A pool that forwards through a trap or a getter has no method of its own to wrap.
-  if (typeof original?.connect !== "function") return;
-
-  // With a new `Proxy` of one pool for each call, the wrappers would pile up.
-  const aliases = wrappers.get(original.connect);
-  if (aliases !== undefined) {
-    aliases.add(pool);
-    return;
-  }
-
-  // A proxy keeps the properties of a test's spy, such as `pool.connect.mock`.
-  const pools = new WeakSet([pool]);
-  const connect = new Proxy(original.connect, {
-    apply(_, receiver, parameters): unknown {
-      const isInBlock = openBlocks().some((block) => block.pool !== undefined && pools.has(block.pool));
-      if (!isInBlock) return Reflect.apply(original.connect, receiver, parameters);
-
-      // `pool.query` passes a callback, and runs one query. Any other user could commit, and then write.
-      const [callback] = parameters as unknown[];
-      if (typeof callback !== "function") return Promise.reject(new Error(RULE));
-
-      // The events of a new connection would otherwise count as the block's, whoever uses it later.
-      return outsideBlocks(() => Reflect.apply(original.connect, receiver, [readingOnly(callback as OnConnect)]));
-    },
-    get: (_, name): unknown => Reflect.get(original.connect, name),
-  });
-  wrappers.set(connect, pools);
-  Reflect.defineProperty(pool, "connect", { value: connect, writable: true, configurable: true });
+/** The part of pg's `Pool` that the guard uses. */
+export interface PgPool {
+  /** Identifies the pool, because all its proxies show the same object. */
+  readonly options: object;
+  /** Its connections so far. Only this private field shows those that are checked out. */
+  readonly _clients?: Connection[];
+  prependListener(event: "acquire", listener: (client: Connection) => void): unknown;
 }
 
-/** Hands the client on in a read-only transaction, which its release ends. */
-function readingOnly(callback: OnConnect): OnConnect {
-  return (error, client) => {
-    if (error || client === undefined) {
-      callback(error);
-      return;
+interface Connection extends Client {
+  end(): unknown;
+}
+
+/** The guarded pools, by their `options`. */
+const pools = new WeakMap<object, PgPool>();
+const poolsOfClients = new WeakMap<object, PgPool>();
+/** The connections that a block has checked out. They stay read-only until their release, even if the block ends first. */
+const takenByBlocks = new WeakSet<object>();
+const wrappedConnects = new WeakSet<object>();
+
+/** Returns the object that stands for this pool in `Session.guarded`. */
+export function guardPool(pool: PgPool): PgPool {
+  const known = pools.get(pool.options);
+  if (known !== undefined) return known;
+  pools.set(pool.options, pool);
+
+  for (const client of pool._clients ?? []) guardClient(client, pool);
+  pool.prependListener("acquire", (client) => {
+    takenByBlocks.delete(client);
+    guardClient(client, pool);
+  });
+
+  // A `Proxy` with only a `get` trap passes itself as `this`, so nothing leads to the pool but its class.
+  wrapConnect(Object.hasOwn(pool, "options") ? pool : (pool.constructor.prototype as object));
+  return pool;
+}
+
+export function guardedPoolOf(client: object): PgPool | undefined {
+  return poolsOfClients.get(client);
+}
+
+function guardClient(client: Connection, pool: PgPool): void {
+  if (poolsOfClients.has(client)) return;
+  poolsOfClients.set(client, pool);
+
+  wrapMethod(client, "query", (original) => {
+    const reader = new Reader((query) => original(client, query), () => void client.end());
+
+    return (_, parameters) => {
+      const query = parameters as Query;
+      if (isFenceQuery()) return reader.pass(query);
+
+      const blocks = uncommittedBlocks();
+      const isBeside = takenByBlocks.has(client) || blocks.some((block) => block.guarded === pool);
+      if (!isBeside) return reader.pass(query);
+
+      // An ORM may hold the connection that its caller has passed to the fence.
+      const isFenced = blocks.some((block) => block.client === client);
+      const bound = wrapCallbacks(query, inTheseBlocks);
+      return isFenced ? reader.pass(bound) : reader.read(bound);
+    };
+  });
+}
+
+/** pg calls the callback of `connect`, and so runs `pool.query`, in the context of whoever frees a connection. */
+function wrapConnect(holder: object): void {
+  if (wrappedConnects.has(holder)) return;
+  wrappedConnects.add(holder);
+
+  wrapMethod(holder, "connect", (original) => (receiver, parameters) => {
+    const pool = pools.get((receiver as PgPool).options);
+    if (pool === undefined) return original(receiver, parameters);
+
+    const isInBlock = uncommittedBlocks().some((block) => block.guarded === pool);
+    const [callback] = parameters;
+
+    // The events of a new connection would otherwise count as the block's, whoever uses it later.
+    if (typeof callback !== "function") {
+      const connecting = outsideBlocks(() => original(receiver, parameters)) as Promise<unknown>;
+      return isInBlock ? connecting.then(markTaken) : connecting;
     }
 
-    // pg emits a lost connection as an event too, which ends the process if nobody listens.
-    const ignore = () => undefined;
-    const release = client.release.bind(client);
-    client.on("error", ignore);
+    const resume = inTheseBlocks(callback as Callback);
+    const onConnect: Callback = (error, client, ...rest) => resume(error, isInBlock ? markTaken(client) : client, ...rest);
+    return outsideBlocks(() => original(receiver, [onConnect]));
+  });
+}
 
-    const giveBack: Release = (error) => {
-      client.off("error", ignore);
-      outsideBlocks(() => {
-        release(Boolean(error));
-      });
-    };
+function markTaken(client: unknown): unknown {
+  if (client instanceof Object) takenByBlocks.add(client);
+  return client;
+}
 
-    // An error destroys the connection. A rollback would drop a NOTIFY, which needs no write.
-    const end: Release = (error) => {
-      if (error instanceof Error && codeOf(error) === READ_ONLY) explain(error, RULE);
-      if (error) giveBack(error);
-      else client.query("COMMIT").then(ignore).then(giveBack, giveBack);
-    };
+type Method = (receiver: unknown, parameters: unknown[]) => unknown;
 
-    client.release = end;
-    client.query("BEGIN READ ONLY").then(
-      () => {
-        callback(undefined, client, end);
-      },
-      (error: unknown) => {
-        giveBack(error);
-        callback(error);
-      },
-    );
-  };
+function wrapMethod(holder: object, name: string, wrap: (original: Method) => Method): void {
+  // Instrumentation may replace the prototype's method later, so each call looks it up. An own method
+  // comes from its descriptor, because a `get` trap may return a function that would call our wrapper.
+  const own = Reflect.getOwnPropertyDescriptor(holder, name)?.value as Callback | undefined;
+  const prototype = Reflect.getPrototypeOf(holder) as object;
+  const current = () => own ?? (Reflect.get(prototype, name) as Callback);
+  const wrapped = wrap((receiver, parameters) => Reflect.apply(current(), receiver, parameters));
+
+  // A proxy keeps the properties of a test's spy, such as `pool.connect.mock`.
+  const value = new Proxy(current(), {
+    apply: (_, receiver, parameters) => wrapped(receiver, parameters),
+    get: (_, property): unknown => Reflect.get(current(), property),
+  });
+  Reflect.defineProperty(holder, name, { value, writable: true, configurable: true });
 }

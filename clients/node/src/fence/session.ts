@@ -4,6 +4,8 @@
 // *joins* a block when it runs in that block's transaction, and so shares its commit or rollback.
 
 import { AsyncLocalStorage } from "../builtins.js";
+import { refuseLazyQueries } from "./lazy.js";
+import { answerLater, type Callback, type Query, textOf, wrapCallbacks } from "./query.js";
 import * as sql from "./sql.js";
 
 /** The part of pg's `Client` and `PoolClient` that the fence uses. */
@@ -30,6 +32,8 @@ export interface Pool<C extends Client = Client> {
 
 /** The blocks that the running code is inside of, innermost first. */
 const enclosing = new AsyncLocalStorage<Session[]>();
+/** The value of `enclosing` while a `Session` sends a query, which the guard of its pool lets pass. */
+const IN_FENCE: Session[] = [];
 /** The session behind each client that a block was given. */
 export const lenders = new WeakMap<object, Session>();
 /** The end of the last call on a client, or of the last one nested in a session's block. */
@@ -45,6 +49,10 @@ export class Session {
   /** Calls were waiting for the pool when this connection was lost. */
   wasPoolFull = false;
   isInBlock = false;
+  /** The call has committed or failed. */
+  hasEnded = false;
+  /** The pool through which the block may only read. */
+  guarded: object | undefined;
   /** An outer block has sent a query during this call, which its rollback would undo too. */
   isInterleaved = false;
   /** The call that is nested in this block now. */
@@ -72,14 +80,14 @@ export class Session {
   /** Resolves to whether the statement has changed or selected one row. */
   async run(statement: string): Promise<boolean> {
     if (this.lostBy !== undefined) throw this.lostBy;
-    const { rowCount } = await this.client.query(statement);
+    const { rowCount } = await this.#send(statement);
     return rowCount === 1;
   }
 
   /** Resolves to the first column of the first row, of one statement or of several. */
   async fetch(statements: string): Promise<string | undefined> {
     if (this.lostBy !== undefined) throw this.lostBy;
-    const results = [await this.client.query(statements)].flat();
+    const results = [await this.#send(statements)].flat();
     const [row = {}] = results.flatMap(({ rows }) => rows);
     return Object.values(row)[0] as string | undefined;
   }
@@ -121,7 +129,7 @@ export class Session {
 
   async commit(): Promise<void> {
     this.throwFailure();
-    const { command } = await this.client.query("COMMIT");
+    const { command } = await this.#send("COMMIT");
     if (command !== "COMMIT") throw brokenError();
   }
 
@@ -146,7 +154,10 @@ export class Session {
 
     this.isInBlock = true;
     try {
-      return await enclosing.run([this, ...openBlocks()], body, guarded);
+      // A lazy query runs at its `then`, so the `await` must be inside the context too.
+      const result = await enclosing.run([this, ...uncommittedBlocks()], async () => await body(guarded));
+      refuseLazyQueries(result);
+      return result;
     } catch (error) {
       this.#hasThrown = true;
       throw error;
@@ -156,6 +167,10 @@ export class Session {
       // A nested call may outlive a rejected `Promise.all`. It must end inside the transaction.
       await turns.get(this);
     }
+  }
+
+  #send(...query: Query): ReturnType<Client["query"]> {
+    return enclosing.run(IN_FENCE, () => this.client.query(...(query as Parameters<Client["query"]>)));
   }
 
   #wakeWaiters(): void {
@@ -169,11 +184,9 @@ export class Session {
     if (this.outer !== undefined) this.outer.#failUnlessUndone(error);
   }
 
-  #guardedQuery(...query: Parameters<Client["query"]>): unknown {
-    const first = query[0] as string | { text?: string };
-    const text = typeof first === "string" ? first : first.text;
+  #guardedQuery(...query: Query): unknown {
     const client: Client & { getTransactionStatus?: () => unknown } = this.client;
-    if (ENDS_TRANSACTION.test(text ?? "") || client.getTransactionStatus?.() === "I") {
+    if (ENDS_TRANSACTION.test(textOf(query)) || client.getTransactionStatus?.() === "I") {
       this.failure ??= brokenError();
     }
 
@@ -182,12 +195,9 @@ export class Session {
     }
 
     const error = this.isInBlock ? (this.lostBy ?? this.failure) : this.refuseLateUse();
-    if (error === undefined) return client.query(...query);
+    if (error !== undefined) return answerLater(query, Promise.reject(error));
 
-    const callback: unknown = query.at(-1);
-    if (typeof callback !== "function") return Promise.reject(error);
-    process.nextTick(callback, error);
-    return undefined;
+    return this.#send(...wrapCallbacks(query, inTheseBlocks));
   }
 }
 
@@ -199,6 +209,16 @@ function keepClient(): undefined {
 /** Keeps the fence's own use of a pool from counting as that of an enclosing block. */
 export function outsideBlocks<T>(call: () => T): T {
   return enclosing.run([], call);
+}
+
+/** Keeps a callback in the blocks around this call. pg would call it in the context of its socket. */
+export function inTheseBlocks(callback: Callback): Callback {
+  const blocks = uncommittedBlocks();
+  return (...parameters) => enclosing.run(blocks, callback, ...parameters);
+}
+
+export function isFenceQuery(): boolean {
+  return enclosing.getStore() === IN_FENCE;
 }
 
 /** pg emits a lost connection as an event, which ends the process if nobody listens. */
@@ -216,6 +236,7 @@ export async function listening<T>(session: Session, use: (session: Session) => 
     await session.run("").catch(onError);
     throw error;
   } finally {
+    session.hasEnded = true;
     // A stack keeps the timer that has made the call, and that keeps the block that has set it. So
     // blocks that schedule each other would never be freed.
     session.origin = undefined;
@@ -227,6 +248,11 @@ export async function listening<T>(session: Session, use: (session: Session) => 
 
 export function openBlocks(): Session[] {
   return (enclosing.getStore() ?? []).filter((session) => session.isInBlock);
+}
+
+/** Also has the blocks that have just returned. An ORM sends a query that they have not awaited some ticks later. */
+export function uncommittedBlocks(): Session[] {
+  return (enclosing.getStore() ?? []).filter((session) => !session.hasEnded);
 }
 
 export function brokenError(options?: ErrorOptions): Error {
