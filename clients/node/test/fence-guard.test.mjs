@@ -196,6 +196,18 @@ test("the callbacks and events of a block's queries are inside the block", async
   assert.deepEqual(await committed(), []);
 });
 
+test("the pool's listeners are outside a block that releases a connection", async (t) => {
+  const { pool, fenced } = await database(t);
+  const resets = [];
+
+  await fenced(async () => {
+    pool.once("release", (_, client) => resets.push(client.query("DISCARD ALL")));
+    await pool.query("SELECT 1");
+  });
+
+  assert.equal((await resets[0]).command, "DISCARD");
+});
+
 test("a query object gets the refusal as an event", async (t) => {
   const { early, fenced, committed } = await database(t);
 
@@ -232,6 +244,15 @@ test("a write that a shared queue carries into a block is told the remedy, which
   await fenced(AsyncLocalStorage.bind(task));
 
   assert.deepEqual(await committed(), [1]);
+});
+
+test("calls that fail on a lost connection do not pile up listeners", async (t) => {
+  const { early, fenced } = await database(t);
+  const call = () => assert.rejects(fenced((client) => client.query("SELECT pg_terminate_backend(pg_backend_pid())"), early));
+
+  await Promise.all(Array.from({ length: 20 }, call));
+
+  assert.equal(early.listenerCount("error"), 1);
 });
 
 // Node walks a signal's listeners at each addition, so one for each call would take quadratic time.

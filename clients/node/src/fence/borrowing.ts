@@ -80,9 +80,9 @@ async function connectGuarded(db: Pool, pool: Pool, request: Request): Promise<{
 }
 
 /** pg cannot withdraw a request for a connection, so one that arrives too late is given back. */
-async function connect(pool: Pool, request: Request): Promise<PoolClient> {
+function connect(pool: Pool, request: Request): Promise<PoolClient> {
   const { signal } = request;
-  if (signal?.aborted) throw request.abortError();
+  if (signal?.aborted) return Promise.reject(request.abortError());
 
   return new Promise((resolve, reject) => {
     function onAbort(): void {
@@ -90,16 +90,19 @@ async function connect(pool: Pool, request: Request): Promise<PoolClient> {
     }
 
     function onConnect(client: PoolClient): void {
+      waiting?.delete(onAbort);
       if (signal?.aborted) client.release(false);
       else resolve(client);
     }
 
+    function onError(error: Error): void {
+      waiting?.delete(onAbort);
+      reject(error);
+    }
+
     const waiting = signal && waitersOf(signal);
     waiting?.add(onAbort);
-    outsideBlocks(() => {
-      const connecting = (pool.connect() as Promise<PoolClient>).then(onConnect, reject);
-      void connecting.finally(() => waiting?.delete(onAbort));
-    });
+    outsideBlocks(() => void (pool.connect() as Promise<PoolClient>).then(onConnect, onError));
   });
 }
 

@@ -19,6 +19,7 @@ export interface PgPool {
 
 interface Connection extends Client {
   end(): unknown;
+  release: Callback;
 }
 
 /** The guarded pools, by their `options`. */
@@ -36,7 +37,6 @@ export function guardPool(pool: PgPool): PgPool {
 
   for (const client of pool._clients ?? []) guardClient(client, pool);
   pool.prependListener("acquire", (client) => {
-    takenByBlocks.delete(client);
     guardClient(client, pool);
   });
 
@@ -86,18 +86,27 @@ function wrapConnect(holder: object): void {
 
     // The events of a new connection would otherwise count as the block's, whoever uses it later.
     if (typeof callback !== "function") {
-      const connecting = outsideBlocks(() => original(receiver, parameters)) as Promise<unknown>;
+      const connecting = outsideBlocks(() => original(receiver, parameters)) as Promise<Connection>;
       return isInBlock ? connecting.then(markTaken) : connecting;
     }
 
     const resume = inTheseBlocks(callback as Callback);
-    const onConnect: Callback = (error, client, ...rest) => resume(error, isInBlock ? markTaken(client) : client, ...rest);
+    function onConnect(error: unknown, client: Connection | undefined, release: unknown): void {
+      resume(error, client, isInBlock && client ? markTaken(client).release : release);
+    }
     return outsideBlocks(() => original(receiver, [onConnect]));
   });
 }
 
-function markTaken(client: unknown): unknown {
-  if (client instanceof Object) takenByBlocks.add(client);
+function markTaken(client: Connection): Connection {
+  takenByBlocks.add(client);
+
+  // A release runs the pool's listeners, and serves the next request.
+  const { release } = client;
+  client.release = (...parameters) => {
+    takenByBlocks.delete(client);
+    return outsideBlocks(() => release.apply(client, parameters));
+  };
   return client;
 }
 

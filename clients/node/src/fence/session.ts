@@ -31,7 +31,7 @@ export interface Pool<C extends Client = Client> {
 }
 
 /** The blocks that the running code is inside of, innermost first. */
-const enclosing = new AsyncLocalStorage<Session[]>();
+const enclosing = new AsyncLocalStorage<Session[] | undefined>();
 /** The value of `enclosing` while a `Session` sends a query, which the guard of its pool lets pass. */
 const IN_FENCE: Session[] = [];
 /** The session behind each client that a block was given. */
@@ -147,7 +147,8 @@ export class Session {
     const guarded = new Proxy(this.client, {
       get(client, name): unknown {
         const value: unknown = name === "query" ? query : Reflect.get(client, name);
-        return name === "release" && value !== undefined ? keepClient : value;
+        // A release would hand the open transaction to other code.
+        return name === "release" && value !== undefined ? doNothing : value;
       },
     });
     lenders.set(guarded, this);
@@ -201,14 +202,13 @@ export class Session {
   }
 }
 
-/** Replaces a lent client's `release`, which would hand the open transaction to other code. */
-function keepClient(): undefined {
+function doNothing(): undefined {
   return undefined;
 }
 
 /** Keeps the fence's own use of a pool from counting as that of an enclosing block. */
 export function outsideBlocks<T>(call: () => T): T {
-  return enclosing.run([], call);
+  return enclosing.getStore() === undefined ? call() : enclosing.run(undefined, call);
 }
 
 /** Keeps a callback in the blocks around this call. pg would call it in the context of its socket. */
@@ -241,9 +241,15 @@ export async function listening<T>(session: Session, use: (session: Session) => 
     // blocks that schedule each other would never be freed.
     session.origin = undefined;
     if (session.outer) session.outer.nested = undefined;
-    // A lost connection can emit again.
-    if (session.lostBy === undefined) session.client.off("error", onError);
+    session.client.off("error", onError);
+    if (session.lostBy !== undefined) ignoreErrors(session.client);
   }
+}
+
+/** A lost connection can emit again. All the calls that fail on it share one listener. */
+function ignoreErrors(client: Client): void {
+  client.off("error", doNothing);
+  client.on("error", doNothing);
 }
 
 export function openBlocks(): Session[] {
