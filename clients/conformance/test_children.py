@@ -1,14 +1,16 @@
 """Runs the manual's recipes for a job's child process."""
 
+import contextlib
 import json
 import re
 import select
 import signal
+import sqlite3
 import sys
 
 import pytest
 
-from harness import HERE, LONG_LEASE, SHORT_LEASE, TIMEOUT, wait_until
+from harness import HERE, LONG_LEASE, PROGRAM, SHORT_LEASE, TIMEOUT, wait_until
 
 RECIPES = {"children.py": "../../docs/python.md", "children.mjs": "../node/README.md"}
 PYTHON = """
@@ -38,6 +40,16 @@ if os.fork():
     sys.exit(int(control.recv(16)))
 time.sleep(600)
 """
+# Enters a resource that is named after its second argument, and reports its environment.
+FENCING = """
+import json, os, socket, sqlite3, sys, time, hustings
+hustings.fence.enter(sqlite3.connect(sys.argv[1], timeout=60), sys.argv[2])
+control = socket.socket(socket.AF_UNIX)
+control.connect(os.environ["DRIVER_CONTROL"])
+control.sendall(b'{"event": "ready", "pid": 0}\\n' + json.dumps(dict(os.environ)).encode() + b"\\n")
+time.sleep(600)
+"""
+IDENTITY = ("HUSTINGS_FENCE", "HUSTINGS_CLUSTER", "RAFT_FENCE_GROUP", "RAFT_FENCE_BOOTSTRAP")
 
 
 @pytest.fixture(params=["node", "python", "blocking"])
@@ -50,10 +62,12 @@ def start_holder(lab, request):
     app = lab.directory / ("app.mjs" if is_node else "app.py")
     app.write_text(NODE if is_node else PYTHON)
 
-    def start(member, **options):
+    def start(member, child=(FAMILY,), environment=None, **options):
         command = ["node" if is_node else sys.executable, app, request.param, json.dumps(options)]
-        command += [sys.executable, "-S", "-c", FAMILY]
-        return lab.spawn("holder", command, {"HUSTINGS_SOCKET": member.socket})
+        command += [sys.executable, "-S", "-c", *child]
+        return lab.spawn(
+            "holder", command, {"HUSTINGS_SOCKET": member.socket} | (environment or {})
+        )
 
     return start
 
@@ -69,6 +83,30 @@ def test_children_end_at_a_cancel_and_with_the_lease(lab, start_holder):
     member.signal(signal.SIGSTOP)
     assert family.receive() is None
     assert holder.poll() is None
+
+
+@pytest.mark.parametrize("options", [{}, {"schedule": "1s"}], ids=["continuous", "scheduled"])
+def test_a_child_fences_as_the_command_of_a_plain_run_does(lab, start_holder, options):
+    database = str(lab.directory / "orders.db")
+    member = lab.member("--cluster=shop", "--tolerate-pauses=7s")
+    inherited = dict.fromkeys(IDENTITY[1:], "stale")
+    start_holder(member, (FENCING, database, "child"), inherited, **options)
+    child = lab.accept().receive()
+    member.signal(signal.SIGKILL)
+
+    # The same member runs the command itself, with a later token.
+    schedule = [f"--schedule={it}" for it in options.values()]
+    command = [sys.executable, "-S", "-c", FENCING, database, "command"]
+    lab.spawn("plain", [PROGRAM, "run", *member.arguments, *schedule, "--", *command])
+    plain = lab.accept().receive()
+
+    assert [child[name] for name in IDENTITY[1:]] == [plain[name] for name in IDENTITY[1:]]
+    # A client infers the tolerance from its lease. The default is 2 s.
+    assert 2000 < int(child["RAFT_TOLERATE_PAUSES_MS"]) < 14_000
+    with contextlib.closing(sqlite3.connect(database)) as db:
+        keys = dict(db.execute("SELECT resource, group_key FROM raft_fence_group"))
+    assert keys["child"] == keys["command"]
+    assert keys["hustings.bootstrap/child"] >> 32 == int(child["HUSTINGS_FENCE"])
 
 
 @pytest.mark.long

@@ -44,6 +44,11 @@ export interface Leadership {
    */
   readonly confirm: () => Promise<void>;
   /**
+   * Returns the variables with which a child process fences its writes as this leader, as under plain
+   * `hustings run`. Add them to its environment: `{ ...process.env, ...lead.fenceEnv() }`.
+   */
+  readonly fenceEnv: () => Record<string, string>;
+  /**
    * Calls `body` in an OpenTelemetry span that links to the election. Without the package
    * `@opentelemetry/api`, it only calls `body`.
    */
@@ -72,6 +77,7 @@ export function leadershipOf(lease: Lease): Leadership {
       lease.testClock?.alive(lease);
     },
     confirm: () => confirm(lease),
+    fenceEnv: () => fenceEnv(lease),
     span: (name, body) => inLinkedSpan(name, lease, body),
   });
   leases.set(lead, lease);
@@ -83,6 +89,19 @@ async function confirm(lease: Lease): Promise<void> {
     lease.signal.throwIfAborted();
     await lease.changed();
   }
+}
+
+/** fence/identity.ts reads these. An empty value replaces one that the child would inherit. */
+function fenceEnv(lease: Lease): Record<string, string> {
+  const { fence, cluster, group, bootstrap } = lease.grant;
+  const { toleratedPause } = lease instanceof Attempt ? lease.parent : lease;
+  return {
+    HUSTINGS_FENCE: String(fence),
+    HUSTINGS_CLUSTER: cluster,
+    RAFT_FENCE_GROUP: group,
+    RAFT_FENCE_BOOTSTRAP: bootstrap ?? "",
+    RAFT_TOLERATE_PAUSES_MS: String(toleratedPause),
+  };
 }
 
 async function sleep(lease: Lease, ms: unknown): Promise<boolean> {

@@ -16,7 +16,13 @@ export interface Identity {
   lease?: Lease;
 }
 
+/** Hashing the names would be a large part of each call's cost. */
+const identities = new WeakMap<Leadership, Identity>();
+
 export function identityOf(lead: Leadership): Identity {
+  const known = identities.get(lead);
+  if (known !== undefined) return known;
+
   const lease = leases.get(lead);
   if (lease === undefined) {
     throw new TypeError(`lead is ${inspect(lead)}: pass the work's argument itself`);
@@ -24,14 +30,16 @@ export function identityOf(lead: Leadership): Identity {
 
   const { fence, cluster, group, bootstrap } = lease.grant;
   const token = String(fence);
-  return { token, groupKeys: [groupKey(cluster, group)], stamp: stamp(token, bootstrap), lease };
+  const identity = { token, groupKeys: [groupKey(cluster, group)], stamp: stamp(token, bootstrap), lease };
+  identities.set(lead, identity);
+  return identity;
 }
 
 export function identityFromEnvironment(): Identity {
   const { HUSTINGS_FENCE: token = "", HUSTINGS_CLUSTER: cluster } = process.env;
   if (!/^\d+$/.test(token) || BigInt(token) >= 2n ** 63n) {
     const cause = token ? `${inspect(token)}, which is no fencing token` : "not set";
-    const remedy = "Pass the work's argument as `lead`, or start this program with `hustings run`";
+    const remedy = "Pass the work's argument as `lead`, or start this program with `hustings run` or with `lead.fenceEnv()`";
     throw new TypeError(`HUSTINGS_FENCE is ${cause}. ${remedy}`);
   }
 

@@ -5,7 +5,7 @@ import contextlib
 from collections.abc import Generator, Iterator
 from datetime import datetime
 
-from ._lease import Lease
+from ._lease import Attempt, Lease
 
 
 class BaseLeadership:
@@ -51,6 +51,22 @@ class BaseLeadership:
     def alive(self) -> None:
         """Reports progress. With a `work_timeout`, call it after each step."""
         self._lease.has_progress = True
+
+    def fence_env(self) -> dict[str, str]:
+        """Returns the variables with which a child process fences its writes as this leader.
+
+        Add them to its environment: `env=os.environ | lead.fence_env()`. The child then calls the
+        fence without a `lead`, as under plain `hustings run`.
+        """
+        lease = self._lease.parent if isinstance(self._lease, Attempt) else self._lease
+        return {
+            "HUSTINGS_FENCE": str(self.fence),
+            "HUSTINGS_CLUSTER": str(lease.grant["cluster"]),
+            "RAFT_FENCE_GROUP": str(lease.grant["group"]),
+            # An empty value replaces one that the child would inherit.
+            "RAFT_FENCE_BOOTSTRAP": str(lease.grant.get("bootstrap") or ""),
+            "RAFT_TOLERATE_PAUSES_MS": str(lease.tolerated_pause * 1000),
+        }
 
     @contextlib.contextmanager
     def span(self, name: str) -> Iterator[None]:

@@ -31,7 +31,10 @@ def identity_of(lead: BaseLeadership | None) -> Identity:
     token = os.environ.get("HUSTINGS_FENCE", "")
     if not token.isdecimal() or int(token) >= 2**63:
         cause = f"{token!r}, which is no fencing token" if token else "not set"
-        remedy = "Pass the work's argument as `lead`, or start this program with `hustings run`"
+        remedy = (
+            "Pass the work's argument as `lead`, or start this program with `hustings run` "
+            "or with `lead.fence_env()`"
+        )
         raise HustingsError(f"HUSTINGS_FENCE is {cause}. {remedy}")
 
     # Stored rows: 0.1.1 bound resources to a HUSTINGS_GROUP that the user set, perhaps to another
