@@ -16,6 +16,8 @@ PAGES = ("README.md", "clients/*/README.md", "docs/**/*.md", "examples/**/README
 CODE_BLOCK = re.compile(r"^( *)```(\w+)[^\n]*\n(.*?)^ *```", re.DOTALL | re.MULTILINE)
 PYTHON = {"python": "py", "py": "py"}
 NODE = {"js": "mjs", "javascript": "mjs", "ts": "mts", "typescript": "mts"}
+# tests/fence/orms has the packages that these examples import, and checks their types.
+ORM_RECIPE = "// orm-"
 STUBS = ROOT / "tests/compatibility/manuals/stubs"
 
 # The page on fences imports `models` for SQLAlchemy, and also for Django, which has no types.
@@ -84,7 +86,7 @@ def write_examples(folder: Path, extensions: dict[str, str]) -> list[Path]:
 
         for block in CODE_BLOCK.finditer(text):
             indent, language, code = block.groups()
-            if language not in extensions:
+            if language not in extensions or code.startswith(ORM_RECIPE):
                 continue
 
             line = text.count("\n", 0, block.start(3))
