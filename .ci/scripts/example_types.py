@@ -16,7 +16,7 @@ PAGES = ("README.md", "clients/*/README.md", "docs/**/*.md", "examples/**/README
 CODE_BLOCK = re.compile(r"^( *)```(\w+)[^\n]*\n(.*?)^ *```", re.DOTALL | re.MULTILINE)
 PYTHON = {"python": "py", "py": "py"}
 NODE = {"js": "mjs", "javascript": "mjs", "ts": "mts", "typescript": "mts"}
-# tests/fence/orms has the packages that these examples import, and checks their types.
+# clients/orms has the packages that these examples import, and checks their types.
 ORM_RECIPE = "// orm-"
 STUBS = ROOT / "tests/compatibility/manuals/stubs"
 

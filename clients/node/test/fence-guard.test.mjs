@@ -1,4 +1,4 @@
-// No write through the pool gets out of a fenced block, on a real PostgreSQL. tests/fence/orms has the ORMs.
+// No write through the pool gets out of a fenced block, on a real PostgreSQL. clients/orms has the ORMs.
 
 import assert from "node:assert/strict";
 import { AsyncLocalStorage } from "node:async_hooks";

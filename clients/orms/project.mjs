@@ -7,8 +7,8 @@ import { join } from "node:path";
 import process from "node:process";
 
 const HERE = import.meta.dirname;
-const PACKAGE = join(HERE, "../../../clients/node");
-const MANUAL = readFileSync(join(HERE, "../../../docs/fences.md"), "utf8");
+const PACKAGE = join(HERE, "../node");
+const MANUAL = readFileSync(join(HERE, "../../docs/fences.md"), "utf8");
 const RECIPES = [...MANUAL.matchAll(/```ts\n(\/\/ (orm-\w+\.ts)\n.*?)```/gs)];
 
 const folder = mkdtempSync(join(tmpdir(), "hustings-"));

@@ -7,9 +7,9 @@ import { inspect } from "node:util";
 
 import postgresJs from "postgres";
 
-import { enter, transaction } from "../../../clients/node/dist/fence.js";
-import { leader } from "../../../clients/node/test/leases.mjs";
-import { startPostgres } from "../../../clients/node/test/postgres.mjs";
+import { enter, transaction } from "../node/dist/fence.js";
+import { leader } from "../node/test/leases.mjs";
+import { startPostgres } from "../node/test/postgres.mjs";
 import { ORMS } from "./orms.mjs";
 import { checkTypes, load } from "./project.mjs";
 
