@@ -135,11 +135,60 @@ async def test_no_write_escapes_by_a_commit_or_rollback_in_the_block(store, db):
 
 @each_driver
 async def test_a_block_whose_transaction_has_ended_or_failed_raises(store, db):
-    for statement in ["ROLLBACK", "COMMIT", *([] if store.is_sqlite else ["SELECT 1 / 0"])]:
+    endings = [["ROLLBACK"], ["COMMIT"]]
+    if not store.is_sqlite:
+        endings += [["SELECT 1 / 0"], ["SAVEPOINT own", "SELECT 1 / 0"]]
+        endings += [["COMMIT AND CHAIN"], ["ROLLBACK", "BEGIN"]]
+
+    for statements in endings:
         with pytest.raises(HustingsError, match="ended or has failed"):
             async with db.fenced(leader(1)):
-                with contextlib.suppress(Exception):
-                    await db.run(statement)
+                for statement in statements:
+                    with contextlib.suppress(Exception):
+                        await db.run(statement)
+
+        await db.write(leader(1))
+    assert len(store.committed()) == len(endings)
+
+
+@with_drivers(lambda driver: "async" in driver)
+async def test_a_block_that_has_swallowed_a_cancelled_statement_raises(store, db):
+    with pytest.raises(Exception, match="ended or has failed|invalid transaction"):
+        async with db.fenced(leader(1)):
+            await db.run("INSERT INTO orders VALUES (1)")
+            with contextlib.suppress(TimeoutError):
+                await asyncio.wait_for(db.run("SELECT pg_sleep(10)"), 0.1)
+
+    assert store.committed() == []
+
+
+@each_postgres_driver
+async def test_a_block_leaves_its_connection_as_it_was(store, db):
+    for _ in range(2):
+        await db.write(leader(1))
+
+    settings = "'default_transaction_read_only', 'statement_timeout'"
+    async with db.begin():
+        await db.run(f"INSERT INTO orders SELECT 9 FROM pg_settings WHERE name IN ({settings}) AND setting = reset_val")
+    assert store.committed() == [1, 1, 9, 9]
+
+
+def test_a_block_keeps_the_isolation_level_and_the_mode_of_psycopg(request):
+    import psycopg
+
+    store = Store("psycopg", request)
+    store.enter(leader(1))
+
+    with psycopg.connect(store.place, options="-cdefault_transaction_read_only=on") as db:
+        db.isolation_level, db.read_only = psycopg.IsolationLevel.SERIALIZABLE, False
+        with fence.transaction(db, "orders", leader(1)):
+            assert db.execute("SHOW transaction_isolation").fetchone() == ("serializable",)
+        assert not db.autocommit
+
+        # The server reports no change of this default, so the fence must ask for its mark.
+        broken = pytest.raises(HustingsError, match="ended or has failed")
+        with broken, fence.transaction(db, "orders", leader(1)):
+            db.execute("COMMIT AND CHAIN")
 
 
 @with_drivers(lambda driver: driver.startswith(("psycopg", "session", "connection")))
@@ -215,9 +264,11 @@ async def test_a_serializable_block_sees_the_job_that_it_waited_for(store, _):
     increment = "UPDATE orders SET number = number + 1"
 
     def other_job():
-        with store.plain() as db, fence.transaction(db, "orders", leader(1), wait_max=PATIENCE):
-            db.execute(increment)
-            wait_for("the block to wait", lambda: store.committed(WAITERS))
+        with store.plain() as db:
+            db.execute("SET default_transaction_isolation = 'read committed'")
+            with fence.transaction(db, "orders", leader(1), wait_max=PATIENCE):
+                db.execute(increment)
+                wait_for("the block to wait", lambda: store.committed(WAITERS))
 
     with ThreadPoolExecutor() as threads:
         other = threads.submit(other_job)

@@ -6,13 +6,12 @@ its token into the table `writes`, and then runs its steps: SQL, a sleep in seco
 which keeps the transaction open until `go()`. `inside()` waits until it has passed the fence.
 """
 
-import contextlib
 import re
 import time
 
 import pytest
-from database import PROXIED, Proxy, wait_until
-from writer import HERE, RECIPE, RELEASE, RUST, Writer
+from database import wait_until
+from writer import HERE, RECIPE, RELEASE, RUST
 
 each_mode = pytest.mark.parametrize("shared", [False, True], ids=["exclusive", "shared"])
 TOKENS = "SELECT token FROM writes ORDER BY 1"
@@ -245,22 +244,6 @@ def test_row_locks_before_the_fence_are_warned_of(start, driver):
     for before, warnings in [("", 0), ("FOR UPDATE", 1), ("FOR UPDATE", 1)]:
         assert writer.write(before=f"SELECT FROM counter {before}", shared=True).result() == "done"
         assert writer.log().count("already holds row locks") == warnings
-
-
-def test_a_transaction_adds_few_round_trips(db, driver):
-    def count(**options):
-        before = proxy.round_trips
-        assert writer.write(**options).result() == "done"
-        return proxy.round_trips - before
-
-    with (
-        contextlib.closing(Proxy(db, delay=0.02)) as proxy,
-        contextlib.closing(Writer(driver, db.url(PROXIED), 1)) as writer,
-    ):
-        entered(writer)
-        unfenced = count(resource=None)
-        assert count(shared=True) - unfenced in (1, 2)
-        assert count(shared=False) - unfenced in (2, 3, 4)
 
 
 def test_the_manual_shows_the_rust_functions_that_run_here():

@@ -100,7 +100,11 @@ export class Session {
 
   async isInCallersTransaction(): Promise<boolean> {
     if (this.outer !== undefined) return true;
-    return this.pool === undefined && (await this.run(sql.IS_IN_TRANSACTION));
+    if (this.pool !== undefined) return false;
+
+    const client: Client & { getTransactionStatus?: () => unknown } = this.client;
+    if (this.#hasNoQuery() && client.getTransactionStatus?.() === "I") return false;
+    return this.run(sql.IS_IN_TRANSACTION);
   }
 
   throwFailure(): void {
@@ -135,8 +139,7 @@ export class Session {
 
   /** Lets the queries that the block has not awaited come, so that they fail it before its commit. */
   async settle(): Promise<void> {
-    const { readyForQuery, pipeline } = this.client as { readyForQuery?: unknown; pipeline?: unknown };
-    if (readyForQuery !== true || pipeline === true) await this.run("");
+    if (!this.#hasNoQuery()) await this.run("");
     await nextTurn();
     this.throwFailure();
   }
@@ -182,6 +185,12 @@ export class Session {
       // A nested call may outlive a rejected `Promise.all`. It must end inside the transaction.
       await turns.get(this);
     }
+  }
+
+  /** Whether pg shows that it has the answer to every query. */
+  #hasNoQuery(): boolean {
+    const { readyForQuery, pipeline } = this.client as { readyForQuery?: unknown; pipeline?: unknown };
+    return readyForQuery === true && pipeline !== true;
   }
 
   #send(...query: Query): ReturnType<Client["query"]> {

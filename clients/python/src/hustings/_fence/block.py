@@ -70,15 +70,17 @@ async def transaction(driver: Driver, claim: Claim) -> AsyncIterator[None]:
         # A shared block's last statement notices a lost fence without a savepoint.
         has_mark = state is not State.IDLE or not _is_deferred(driver, claim)
         async with await _begin(driver, claim, state), explaining_disconnects(driver, claim):
+            short = claim.taken_by
+            is_marked = short is not None and short.has_mark
             began = time.monotonic()
-            async with _body(driver, state, use, has_mark and not claim.is_marked):
+            async with _body(driver, state, use, has_mark and not is_marked):
                 yield
 
             # Only a round trip of its own tells the mark from a nested block's, and the idle limit
             # from a failed commit.
             is_simple = not use.has_nested and time.monotonic() - began < claim.idle_max
-            if claim.is_marked and has_mark and is_simple:
-                has_mark = not (claim.sees_mark(driver) or driver.check_at_commit(sql.RELEASE))
+            if short is not None and is_marked and has_mark and is_simple:
+                has_mark = not (short.sees_mark(driver) or driver.check_at_commit(sql.RELEASE))
             await _verify(driver, claim, use, has_mark)
 
 
@@ -125,11 +127,15 @@ async def _begin(driver: Driver, claim: Claim, state: State) -> contextlib.Async
     while True:
         try:
             async with contextlib.AsyncExitStack() as stack:
-                await stack.enter_async_context(driver.transaction())
+                short = claim.short_path(driver, is_new=is_new)
+                is_lazy = short is not None and short.is_at_once
+                scope = driver.lazy_transaction() if is_lazy else driver.transaction()
+                await stack.enter_async_context(scope)
+
                 # Early tries fail if their snapshot misses a block that they have waited for. A
                 # busy job could outdate each new snapshot, so later tries accept an older one.
                 rewrites = is_new and retries.is_early()
-                if not await claim.take_short_path(driver, is_new=is_new, rewrites=rewrites):
+                if short is None or not await claim.take(driver, short, rewrites):
                     await claim.open(driver, is_new=is_new, rewrites=rewrites)
                 return stack.pop_all()
         except Exception as error:
@@ -173,7 +179,8 @@ async def _join(driver: Driver, claim: Claim, use: _Use) -> AsyncIterator[None]:
     async with _failing_transaction(driver, use):
         # The check for a savepoint around a shared block needs what only the long path records.
         may_be_short = is_outermost and not claim.is_shared
-        if not (may_be_short and await claim.take_short_path(driver, is_new=False)):
+        short = claim.short_path(driver, is_new=False) if may_be_short else None
+        if short is None or not await claim.take(driver, short):
             await claim.open(driver, is_new=False)
     if is_outermost and not claim.is_shared:
         await claim.verify_no_savepoint(driver)

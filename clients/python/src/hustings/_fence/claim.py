@@ -19,7 +19,7 @@ from . import sql
 from .driver import Driver, broken_error, savepoint_error, sqlstate
 from .entries import entries_of
 from .identity import identity_of
-from .short import short_path
+from .short import ShortPath, statements_for
 from .tables import Facts
 
 # A transaction waits for the resource this many times as long as a statement may take.
@@ -83,10 +83,8 @@ class Claim:
         self.resource = resource
         self.is_shared = shared
         self._is_enter = is_enter
-        # The short path has set the block's mark.
-        self.is_marked = False
-        self._is_mark_reported = False
-        self._is_short = False
+        # The short path, if that has taken the fence.
+        self.taken_by: ShortPath | None = None
         # The seconds for which the short path has waited, once it has been tried.
         self._waited: float | None = None
         self._misses_tables = False
@@ -141,42 +139,38 @@ class Claim:
             await driver.execute(sql.GROUP_TABLE)
             log.info(_CREATED, self.resource)
 
-    async def take_short_path(
-        self, driver: Driver, *, is_new: bool, rewrites: bool = False
-    ) -> bool:
-        """Like `open`, for a token that is stored already. If it returns false, call `open`."""
+    def short_path(self, driver: Driver, *, is_new: bool) -> ShortPath | None:
+        """Returns None unless this attempt has stored its token, and this call has not tried yet."""
         known = self._entries.key_of(self.resource)
         is_possible = self._group_keys and driver.joins_statements and driver.has_advisory_locks()
         if known is None or self._waited is not None or not is_possible:
-            return False
+            return None
 
         identity = (self._token, tuple(self._group_keys), self._stamp)
-        path = short_path(self.resource, *known, *identity, self.is_shared, *self._limits_ms())
-        statements = [path.late_locks] if self.is_shared else []
+        own = statements_for(self.resource, *known, *identity, self.is_shared, *self._limits_ms())
+        is_at_once = is_new and not self._entries.has_missed_path
+        return ShortPath(own, self.is_shared, is_new, is_at_once)
 
-        # Only a new transaction can be restarted after an error, so no other waits here.
-        if is_new and not self._entries.has_missed_path:
-            statements.insert(0, path.limits)
-        else:
-            has_turn = await driver.fetch(path.ready)
-            if has_turn is None or (has_turn != "true" and not is_new):
-                return False
+    async def take(self, driver: Driver, path: ShortPath, rewrites: bool = False) -> bool:
+        """Like `open`, by the short path. If it returns false, call `open`."""
+        began = time.monotonic()
+        try:
+            is_taken = await path.take(driver, rewrites)
+        except Exception as error:
+            code = sqlstate(error)
+            has_timed_out = code in (TIMED_OUT, LOCK_TIMED_OUT) and "user request" not in str(error)
+            if not path.is_new or not (has_timed_out or code == _NO_TABLE):
+                raise
 
-        marks = is_new and (driver.undoes_blocks or not self.is_shared)
-        if marks:
-            self._is_mark_reported = driver.reported_mark() == "off"
-            statements.append(sql.REPORTED_MARK)
-        statements.append(path.rewrite if rewrites and not self.is_shared else path.select)
+            self._misses_tables = code == _NO_TABLE
+            self._waited = time.monotonic() - began
+            raise Restart from None
 
-        if await self._run_short_path(driver, "; ".join(statements), is_new) != path.rows:
-            return False
-        self._is_short, self.is_marked = True, marks
-        self.confirm_lease()
-        return True
-
-    def sees_mark(self, driver: Driver) -> bool:
-        """Whether the server's reports prove that the block has neither ended nor failed."""
-        return self._is_mark_reported and driver.reported_mark() == "on"
+        self._waited = time.monotonic() - began
+        if is_taken:
+            self.taken_by = path
+            self.confirm_lease()
+        return is_taken
 
     async def open(self, driver: Driver, *, is_new: bool, rewrites: bool = False) -> None:
         """Locks the resource until the transaction ends, and stores the token or refuses it.
@@ -207,7 +201,7 @@ class Claim:
 
     async def close(self, driver: Driver) -> None:
         """Checks a shared block's token again, and holds it until the commit."""
-        if self._is_short:
+        if self.taken_by is not None:
             with self._refusing():
                 await driver.execute(sql.TAKE_LATE_LOCKS)
         else:
@@ -313,23 +307,6 @@ class Claim:
     async def _check_after_block(self, driver: Driver, check: str) -> None:
         with self._refusing():
             await driver.execute(self._fill(sql.AFTER_BLOCK, check=self._fill(check)))
-
-    async def _run_short_path(self, driver: Driver, statements: str, is_new: bool) -> int:
-        began = time.monotonic()
-        try:
-            rows = await driver.execute_joined(statements)
-        except Exception as error:
-            code = sqlstate(error)
-            has_timed_out = code in (TIMED_OUT, LOCK_TIMED_OUT) and "user request" not in str(error)
-            if not is_new or not (has_timed_out or code == _NO_TABLE):
-                raise
-
-            self._misses_tables = code == _NO_TABLE
-            self._waited = time.monotonic() - began
-            raise Restart from None
-
-        self._waited = time.monotonic() - began
-        return rows
 
     def _entering(self, driver: Driver) -> contextlib.AbstractAsyncContextManager[None]:
         patience = self.statement_max if self.is_shared else 0

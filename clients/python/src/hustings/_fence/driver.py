@@ -83,6 +83,10 @@ class Driver(abc.ABC):
             await self.execute(statement)
         return result
 
+    def lazy_transaction(self) -> AbstractAsyncContextManager[object]:
+        """A new `transaction` that may leave its BEGIN to `execute_joined`, which must come first."""
+        return self.transaction()
+
     async def execute_joined(self, statements: str) -> int:
         """Runs statements of PostgreSQL in one round trip, and returns the last one's rows."""
         return await self.execute(statements)

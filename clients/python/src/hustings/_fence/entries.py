@@ -63,4 +63,6 @@ _of_process = Entries()
 
 
 def entries_of(lease: Lease | None) -> Entries:
-    return _of_process if lease is None else _of_leases.setdefault(lease, Entries())
+    if lease is None:
+        return _of_process
+    return _of_leases.get(lease) or _of_leases.setdefault(lease, Entries())

@@ -4,6 +4,7 @@ The *token* orders leaders. A *group key* is a hash of the cluster's and the gro
 binds a resource to one group. A *stamp* tells apart two clusters with the same name and token.
 """
 
+import functools
 import os
 import re
 from typing import NamedTuple
@@ -45,6 +46,7 @@ def identity_of(lead: BaseLeadership | None) -> Identity:
     return Identity(int(token), keys, stamp(int(token), os.environ.get("RAFT_FENCE_BOOTSTRAP")))
 
 
+@functools.lru_cache(maxsize=16)
 def group_key(cluster: str, group: str) -> int:
     """The Rust library's `Fence::group_key`: FNV-1a, as a signed number."""
     key = 0xCBF29CE484222325

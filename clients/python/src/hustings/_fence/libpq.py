@@ -6,17 +6,27 @@ from typing import Any
 from . import sql
 
 # libpq's PQTRANS_IDLE and PQTRANS_INTRANS: no statement is running, and none has failed.
-_SETTLED = (0, 2)
+_IDLE = 0
+_SETTLED = (_IDLE, 2)
 
 
 async def execute_joined(db: Any, statements: str) -> int:
-    """Returns the number of rows of the last statement."""
+    """Returns the rows of the last statement. It begins a transaction if none is open."""
     cursor = db.cursor()
     if not hasattr(db, "pgconn"):
         cursor.execute(statements)
         return int(cursor.rowcount)
 
-    await result_of(cursor.execute(statements, prepare=False))
+    if db.info.transaction_status == _IDLE:
+        statements = f"{db._get_tx_start_command().decode()}; {statements}"
+
+    # Without autocommit, psycopg would send a BEGIN of its own, in another round trip.
+    autocommit, db._autocommit = db._autocommit, True
+    try:
+        await result_of(cursor.execute(statements, prepare=False))
+    finally:
+        db._autocommit = autocommit
+
     while cursor.nextset():
         pass
     return int(cursor.rowcount)

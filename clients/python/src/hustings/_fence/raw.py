@@ -106,6 +106,17 @@ class Asyncpg(_Postgres):
         await self.execute(f"{query}; {statement}")
         return result
 
+    async def execute_joined(self, statements: str) -> int:
+        begin = "" if self.db.is_in_transaction() else "BEGIN; "
+        return await self.execute(begin + statements)
+
+    def lazy_transaction(self) -> AbstractAsyncContextManager[object]:
+        # This is all that `start` does, apart from its round trip.
+        transaction = self.db.transaction()
+        transaction._state = type(transaction._state).STARTED
+        transaction._connection._top_xact = transaction
+        return self._ending(transaction)
+
     @contextlib.asynccontextmanager
     async def transaction(self) -> AsyncIterator[None]:
         transaction = self.db.transaction()
@@ -118,6 +129,11 @@ class Asyncpg(_Postgres):
                 self.db.terminate()
             raise
 
+        async with self._ending(transaction):
+            yield
+
+    @contextlib.asynccontextmanager
+    async def _ending(self, transaction: Any) -> AsyncIterator[None]:
         try:
             yield
             if self._check is not None:
@@ -197,6 +213,15 @@ class Psycopg(_Postgres):
         for statement in earlier:
             await result_of(self._cursor(self.db).execute(statement, prepare=False))
         return await self.execute(last)
+
+    def lazy_transaction(self) -> AbstractAsyncContextManager[object]:
+        if self.db.pgconn.pipeline_status:
+            return self.transaction()
+
+        psycopg = sys.modules["psycopg"]
+        transaction = (psycopg.AsyncTransaction if self.is_async else psycopg.Transaction)(self.db)
+        transaction._get_enter_commands = tuple
+        return _entered(transaction)
 
     def reported_mark(self) -> str | None:
         return None if self.db.pgconn.pipeline_status else libpq.reported_mark(self.db)

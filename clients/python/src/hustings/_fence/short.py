@@ -1,12 +1,14 @@
 """The short path, for a write whose token is stored already. docs/internals/fence.md explains it."""
 
+import dataclasses
 import functools
 from typing import NamedTuple
 
 from . import sql
+from .driver import Driver
 
 
-class ShortPath(NamedTuple):
+class Statements(NamedTuple):
     """The statements for one token, resource and mode."""
 
     limits: str
@@ -19,8 +21,47 @@ class ShortPath(NamedTuple):
     rows: int
 
 
+@dataclasses.dataclass
+class ShortPath:
+    """One try of the short path."""
+
+    statements: Statements
+    is_shared: bool
+    # The transaction has run no statement, so it can be restarted after an error.
+    is_new: bool
+    # It sends one query, with the transaction's BEGIN, without looking for the tables first.
+    is_at_once: bool
+    has_mark: bool = False
+    _is_mark_reported: bool = False
+
+    async def take(self, driver: Driver, rewrites: bool) -> bool:
+        """Returns whether the transaction holds the fence. If not, the long path must follow."""
+        own = self.statements
+        if not self.is_at_once:
+            # A wait can end in an error, which would cost the caller's transaction.
+            has_turn = await driver.fetch(own.ready)
+            if has_turn is None or (has_turn != "true" and not self.is_new):
+                return False
+
+        query = [own.limits] if self.is_at_once else []
+        if self.is_shared:
+            query.append(own.late_locks)
+
+        self.has_mark = self.is_new and (driver.undoes_blocks or not self.is_shared)
+        if self.has_mark:
+            self._is_mark_reported = driver.reported_mark() == "off"
+            query.append(sql.REPORTED_MARK)
+
+        query.append(own.rewrite if rewrites and not self.is_shared else own.select)
+        return await driver.execute_joined("; ".join(query)) == own.rows
+
+    def sees_mark(self, driver: Driver) -> bool:
+        """Whether the server's reports prove that the block has neither ended nor failed."""
+        return self._is_mark_reported and driver.reported_mark() == "on"
+
+
 @functools.lru_cache(maxsize=256)
-def short_path(
+def statements_for(
     resource: str,
     table: int,
     key: int,
@@ -30,7 +71,7 @@ def short_path(
     is_shared: bool,
     statement_ms: int,
     idle_ms: int,
-) -> ShortPath:
+) -> Statements:
     names, values = [resource], [*group_keys]
     if stamp is not None:
         names.append(f"hustings.bootstrap/{resource}")
@@ -55,7 +96,7 @@ def short_path(
             idle_ms=idle_ms,
         )
 
-    return ShortPath(
+    return Statements(
         limits=fill(sql.LIMITS),
         ready=fill(sql.READY),
         late_locks=fill(sql.LATE_LOCKS) if is_shared else "",

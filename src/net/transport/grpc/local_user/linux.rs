@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use super::proc_net::{Found, Tables};
+use super::proc_net::Tables;
 use super::sock_diag::SockDiag;
 use super::{Ends, Refusal, namespace};
 
@@ -31,12 +31,7 @@ impl UserCheck {
     pub(super) async fn of(&self, ends: Ends) -> Result<(), Refusal> {
         let owner = match &self.source {
             Source::SockDiag(sock_diag) => sock_diag.owner(ends),
-            Source::Tables(tables) => match tables.look_up(ends).await {
-                Some(Found::Owner(user)) => Some(user),
-                Some(Found::NoClient) | None => None,
-                // This system does not show who owns a socket, like those that are not Linux.
-                Some(Found::NoTable) => return Ok(()),
-            },
+            Source::Tables(tables) => tables.owner(ends).await,
         };
 
         match owner {

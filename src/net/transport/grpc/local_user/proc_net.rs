@@ -4,7 +4,7 @@
 //! and never the one that sends the heartbeats.
 
 use std::fs::File;
-use std::io::{self, BufRead, BufReader, ErrorKind};
+use std::io::{BufRead, BufReader};
 use std::net::{IpAddr, SocketAddr};
 
 use tokio::sync::{mpsc, oneshot};
@@ -15,17 +15,8 @@ use crate::host::clock::spawn_thread;
 /// The kernel can skip a row if another socket closes while the table is being read.
 const READS: usize = 2;
 
-/// What a table of proc_net(5) says about a client, from the least to the most.
-#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Found {
-    /// A table that works has at least this member's listener.
-    NoTable,
-    NoClient,
-    Owner(u32),
-}
-
 /// A queue to the thread that reads the tables. The thread ends when this is dropped.
-pub(super) struct Tables(mpsc::Sender<(Ends, oneshot::Sender<Option<Found>>)>);
+pub(super) struct Tables(mpsc::Sender<(Ends, oneshot::Sender<Option<u32>>)>);
 
 impl Tables {
     /// If the thread cannot start, every lookup fails.
@@ -36,58 +27,31 @@ impl Tables {
 
         let _ = spawn_thread("hustings-users", move || {
             while let Some((ends, answer)) = lookups.blocking_recv() {
-                let _ = answer.send(find(ends).ok());
+                let _ = answer.send((0..READS).find_map(|_| read_tables(ends)));
             }
         });
         tables
     }
 
     /// Returns `None` if the lookup fails.
-    pub(super) async fn look_up(&self, ends: Ends) -> Option<Found> {
+    pub(super) async fn owner(&self, ends: Ends) -> Option<u32> {
         let (answer, answered) = oneshot::channel();
         self.0.send((ends, answer)).await.ok()?;
         answered.await.ok()?
     }
 }
 
-fn find(ends: Ends) -> io::Result<Found> {
-    for _ in 0..READS {
-        match read_tables(ends)? {
-            Found::NoClient => {}
-            found => return Ok(found),
-        }
-    }
-    Ok(Found::NoClient)
-}
-
 /// A client with an IPv4 address can be in either table. A kernel without IPv6 has only one.
-fn read_tables(ends: Ends) -> io::Result<Found> {
-    let mut found = Found::NoTable;
-    for (path, is_v6) in [("/proc/self/net/tcp", false), ("/proc/self/net/tcp6", true)] {
-        let table = match File::open(path) {
-            Err(error)
-                if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::PermissionDenied) =>
-            {
-                continue;
-            }
-            table => BufReader::new(table?),
-        };
-
-        let addresses = format!("{} {} ", column(ends.client, is_v6), column(ends.server, is_v6));
-        found = found.max(search(table, &addresses)?);
-        if let Found::Owner(_) = found {
-            break;
-        }
-    }
-    Ok(found)
+fn read_tables(ends: Ends) -> Option<u32> {
+    let tables = [("/proc/self/net/tcp", false), ("/proc/self/net/tcp6", true)];
+    tables.into_iter().find_map(|(path, is_v6)| {
+        let table = BufReader::new(File::open(path).ok()?);
+        search(table, &format!("{} {} ", column(ends.client, is_v6), column(ends.server, is_v6)))
+    })
 }
 
-fn search(table: impl BufRead, addresses: &str) -> io::Result<Found> {
-    let mut found = Found::NoTable;
-    for line in table.lines().skip(1) {
-        let line = line?;
-        found = Found::NoClient;
-
+fn search(table: impl BufRead, addresses: &str) -> Option<u32> {
+    for line in table.lines().map_while(Result::ok).skip(1) {
         let rest = line.split_once(':').and_then(|(_, row)| row.get(1..)?.strip_prefix(addresses));
         let Some(rest) = rest else { continue };
 
@@ -97,10 +61,10 @@ fn search(table: impl BufRead, addresses: &str) -> io::Result<Found> {
             && let Ok(user) = user.parse()
             && inode != "0"
         {
-            return Ok(Found::Owner(user));
+            return Some(user);
         }
     }
-    Ok(found)
+    None
 }
 
 /// An address is printed as 32-bit words in the host's byte order, and its port as a number.
@@ -133,8 +97,8 @@ mod tests {
                  1: {ip}:C350 {ip}:1C84 01 00000000:00000000 00:00000000 00000000 1001 0 71 1\n"
             );
             let addresses = format!("{} {} ", column(client, is_v6), column(server, is_v6));
-            assert_eq!(search(table.as_bytes(), &addresses).expect("text"), Found::Owner(1001));
+            assert_eq!(search(table.as_bytes(), &addresses), Some(1001));
         }
-        assert_eq!(search(head.as_bytes(), "any").expect("text"), Found::NoTable);
+        assert_eq!(search(head.as_bytes(), "any"), None);
     }
 }

@@ -103,6 +103,42 @@ async fn a_pool_of_postgres_is_refused_before_anything_is_stored() {
     assert_eq!(server.query("SELECT to_regclass('raft_fence') IS NULL"), "t");
 }
 
+#[cfg(unix)]
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn a_pool_of_postgres_is_refused_after_a_transaction_has_stored_the_token() {
+    let server = super::postgres::server::Server::start();
+    server.query(Fence::POSTGRES_TABLES_SQL);
+    let (_elector, lead) = lead_alone().await;
+    let exclusive = FencedResource::postgres("orders");
+
+    let mut session = server.session("test", "postgres");
+    session.send("BEGIN;\n\\o");
+    let entered = exclusive.fence_blocking(&lead, &mut session, |session, sql| {
+        session.send(&format!("{sql};\n\\echo end"));
+        let lines = std::iter::repeat_with(|| session.read_line());
+        let lines = Vec::from_iter(lines.take_while(|line| line != "end"));
+        Ok::<_, String>(lines.first().and_then(|row| first_column(row)))
+    });
+    entered.unwrap();
+    assert_eq!(session.ask("COMMIT;\n\\echo :SQLSTATE"), "00000");
+
+    for (begin, commit) in [("", ""), ("BEGIN;", ";COMMIT")] {
+        for resource in [exclusive.clone(), exclusive.clone().shared()] {
+            let fenced = resource.fence_blocking(&lead, &server, |server, sql| {
+                let rows = server.try_query(&format!("{begin}{sql}{commit}"))?;
+                Ok::<_, String>(first_column(&rows))
+            });
+            assert_no_transaction(fenced.map(drop));
+        }
+    }
+}
+
+#[cfg(unix)]
+fn first_column(row: &str) -> Option<String> {
+    row.split('|').next().filter(|first| !first.is_empty()).map(str::to_owned)
+}
+
 fn assert_no_transaction(result: Result<(), FenceError>) {
     let is_refused =
         matches!(result, Err(FenceError::Misuse(text)) if text.contains("no transaction is open"));

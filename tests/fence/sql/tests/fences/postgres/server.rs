@@ -117,7 +117,7 @@ impl Server {
         Ok(String::from_utf8(output.stdout).unwrap().trim().to_owned())
     }
 
-    pub(super) fn session(&self, role: &str, database: &str) -> Session {
+    pub(crate) fn session(&self, role: &str, database: &str) -> Session {
         let mut psql = self.psql(role, database, DIRECT);
         psql.args(["-o", "/dev/null"]).stderr(Stdio::null());
         Session::start(&mut psql)
@@ -136,7 +136,7 @@ impl Drop for Server {
 }
 
 /// A client process that is driven line by line through its standard input and output.
-pub(super) struct Session {
+pub(crate) struct Session {
     pub(super) process: Child,
     output: BufReader<ChildStdout>,
 }
@@ -148,19 +148,19 @@ impl Session {
         Session { process, output }
     }
 
-    pub(super) fn send(&mut self, script: &str) {
+    pub(crate) fn send(&mut self, script: &str) {
         let input = self.process.stdin.as_mut().unwrap();
         input.write_all(format!("{script}\n").as_bytes()).unwrap();
     }
 
     /// The next `\echo`; empty if the server has ended the session.
-    pub(super) fn read_line(&mut self) -> String {
+    pub(crate) fn read_line(&mut self) -> String {
         let mut line = String::new();
         self.output.read_line(&mut line).unwrap();
         line.trim().to_owned()
     }
 
-    pub(super) fn ask(&mut self, script: &str) -> String {
+    pub(crate) fn ask(&mut self, script: &str) -> String {
         self.send(script);
         self.read_line()
     }
