@@ -87,7 +87,9 @@ class Bench:
         }
         for count in (1, 8, 32):
             samples[f"fenced {count}"] = self._sample(writer, count, [INSERT], is_pooled=is_pooled)
-            samples[f"lock {count}"] = self._sample(writer, count, [ROW_LOCK, INSERT], resource=None)
+            samples[f"lock {count}"] = self._sample(
+                writer, count, [ROW_LOCK, INSERT], resource=None
+            )
         return samples
 
     def _sample(self, writer: Writer, count: int, steps: list[str], **options: object) -> Sample:
@@ -101,7 +103,9 @@ class Bench:
 
         before = self._totals(pids)
         time.sleep(SAMPLE_SECONDS)
-        seconds, writes, cpu, trips = (b - a for a, b in zip(before, self._totals(pids), strict=True))
+        seconds, writes, cpu, trips = (
+            b - a for a, b in zip(before, self._totals(pids), strict=True)
+        )
 
         # A pool replaces a connection that it has lost between two writes.
         def have_ended() -> bool:
@@ -148,6 +152,6 @@ def compare(names: list[str], rounds: int) -> None:
         for token, name in enumerate(names, 1):
             print(bench.row(name, token, rounds), flush=True)
 
-        if "pg-pool" in names:
-            burst = ["node", HERE / "burst.mjs", database.url(), str(len(names) + 1)]
-            subprocess.run(burst, check=True)
+        burst = ["node", str(HERE / "burst.mjs"), database.url(), str(len(names) + 1)]
+        for kind in ("plain", "fenced") if "pg-pool" in names else ():
+            subprocess.run([*burst, kind], check=True)

@@ -169,7 +169,9 @@ async def test_a_block_leaves_its_connection_as_it_was(store, db):
 
     settings = "'default_transaction_read_only', 'statement_timeout'"
     async with db.begin():
-        await db.run(f"INSERT INTO orders SELECT 9 FROM pg_settings WHERE name IN ({settings}) AND setting = reset_val")
+        await db.run(
+            f"INSERT INTO orders SELECT 9 FROM pg_settings WHERE name IN ({settings}) AND setting = reset_val"
+        )
     assert store.committed() == [1, 1, 9, 9]
 
 

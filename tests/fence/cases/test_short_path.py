@@ -31,7 +31,9 @@ def server_log(db):
 
 @each_mode
 @pytest.mark.parametrize("name", ["orders", "o'r\\d$$e%s:p1 $1 {token}; --", "café"])
-def test_the_usual_write_compiles_no_block_and_searches_no_sessions(db, start, driver, shared, name):
+def test_the_usual_write_compiles_no_block_and_searches_no_sessions(
+    db, start, driver, shared, name
+):
     db.query("ALTER ROLE app SET log_statement = 'all'", "admin")
     writer = settled(start(driver, 1, is_volatile=False), resource=name)
 

@@ -25,7 +25,10 @@ const waiters = new WeakMap<AbortSignal, Set<() => void>>();
 
 /** `db` is what the caller has passed: the `pool`, or a wrapper of it. */
 export async function borrowing<T>(db: Pool, pool: ObservablePool, request: Request, use: (session: Session) => Promise<T>): Promise<T> {
-  const { client, guarded } = await connectGuarded(db, pool, request);
+  if (isPgPool(pool)) guardPool(pool);
+
+  const first = await connect(db, request);
+  const { client, guarded } = await findPool(db, first, request);
   const session = new Session(client, request.resource, pool);
   session.guarded = guarded;
 
@@ -57,11 +60,8 @@ export async function borrowing<T>(db: Pool, pool: ObservablePool, request: Requ
   }
 }
 
-/** Resolves to a client, once the pool of pg that it comes from is guarded. */
-async function connectGuarded(db: Pool, pool: Pool, request: Request): Promise<{ client: PoolClient; guarded: PgPool | undefined }> {
-  if (isPgPool(pool)) guardPool(pool);
-
-  const first = await connect(db, request);
+/** Resolves to `first` or another client, once the pool of pg that it comes from is guarded. */
+async function findPool(db: Pool, first: PoolClient, request: Request): Promise<{ client: PoolClient; guarded: PgPool | undefined }> {
   const known = guardedPoolOf(first) ?? hiddenPools.get(db);
   if (known !== undefined || hiddenPools.has(db)) return { client: first, guarded: known };
 

@@ -416,6 +416,8 @@ function savepointError(): Error {
 }
 
 function toleratedPause(lease: Lease | undefined): number {
+  if (lease !== undefined) return Math.max(TOLERANCE_DEFAULT, lease.toleratedPause);
+
   const { RAFT_TOLERATE_PAUSES_MS: ms = "" } = process.env;
-  return Math.max(TOLERANCE_DEFAULT, lease?.toleratedPause ?? (/^\d+$/.test(ms) ? Number(ms) : 0));
+  return Math.max(TOLERANCE_DEFAULT, /^\d+$/.test(ms) ? Number(ms) : 0);
 }

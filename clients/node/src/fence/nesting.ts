@@ -12,12 +12,13 @@ export function withSession<T>(db: Client | Pool, request: Request, use: (sessio
   return isPool(db) ? withPool(db as ObservablePool, request, use) : withClient(db as Client, request, use);
 }
 
-async function withPool<T>(db: ObservablePool, request: Request, use: (session: Session) => Promise<T>): Promise<T> {
+// In a burst, the frames of waiting calls are most of the cost, so this is no async function.
+function withPool<T>(db: ObservablePool, request: Request, use: (session: Session) => Promise<T>): Promise<T> {
   const pool = poolBehind(db);
 
   // On another connection, the call would wait for this block's lock, and commit once a limit has ended the block.
   const block = openBlocks().find((block) => block.pool === pool && block.resource === request.resource);
-  if (block !== undefined) await outlast(block.outermost, request);
+  if (block !== undefined) return outlast(block.outermost, request).then(() => withPool(db, request, use));
 
   warnIfNested(request.resource);
   return borrowing(db, pool, request, use);
