@@ -113,9 +113,12 @@ fn environment() -> Arc<Values> {
         return Arc::clone(values);
     }
 
-    let mut values = Values::except_words();
-    for (name, value) in &current {
-        for secret in variables::secrets(&name.to_string_lossy(), &value.to_string_lossy()) {
+    let texts = Vec::from_iter(current.iter().map(|(name, value)| {
+        (name.to_string_lossy().into_owned(), value.to_string_lossy().into_owned())
+    }));
+    let mut values = Values::except_words(variables::secret_words(&texts));
+    for (name, value) in &texts {
+        for secret in variables::secrets(name, value) {
             values.add(secret);
         }
     }

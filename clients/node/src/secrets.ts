@@ -2,7 +2,7 @@
 
 import { maskPatterns } from "./secrets/patterns.js";
 import { Values } from "./secrets/values.js";
-import { secrets } from "./secrets/variables.js";
+import { secrets, secretWords } from "./secrets/variables.js";
 
 let last: { variables: string; values: Values } | undefined;
 
@@ -23,7 +23,8 @@ function environment(): Values {
 
   const variables = JSON.stringify(current);
   if (last?.variables !== variables) {
-    last = { variables, values: new Values(current.flatMap(([name, value]) => secrets(name, value))) };
+    const every = current.flatMap(([name, value]) => secrets(name, value));
+    last = { variables, values: new Values(every, secretWords(current)) };
   }
   return last.values;
 }

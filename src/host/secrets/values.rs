@@ -29,6 +29,8 @@ pub(super) struct Values {
     /// The first bytes of each fragment. One lookup here rules out most places of a text.
     heads: BTreeSet<[u8; VALUE_LEN_MIN]>,
     keeps_words: bool,
+    /// The words that are masked all the same.
+    secret_words: Vec<String>,
 }
 
 impl Values {
@@ -37,8 +39,8 @@ impl Values {
     }
 
     /// To mask the password `postgres` in every sentence would hide the error, and reveal the word.
-    pub(super) fn except_words() -> Values {
-        Values { keeps_words: true, ..Values::default() }
+    pub(super) fn except_words(secret_words: Vec<String>) -> Values {
+        Values { keeps_words: true, secret_words, ..Values::default() }
     }
 
     pub(super) fn add(&mut self, secret: &str) {
@@ -78,8 +80,11 @@ impl Values {
                 let end = form.ends[run.end - 1];
                 let find = text.floor_char_boundary(start)..text.ceil_char_boundary(end);
 
-                let is_whole = self.whole.contains(&form.bytes[run]);
-                let is_kept = self.keeps_words && is_ordinary(&text[find.clone()], is_whole);
+                let found = &form.bytes[run];
+                let is_whole = self.whole.contains(found);
+                let is_kept = self.keeps_words
+                    && is_ordinary(&text[find.clone()], is_whole)
+                    && !self.secret_words.iter().any(|word| word.as_bytes() == found);
                 if !is_kept && (is_whole || extent == Extent::Fragments) {
                     finds.push(find);
                 }

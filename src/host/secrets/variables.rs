@@ -41,6 +41,7 @@ const ORDINARY_ENDINGS: [&str; 20] = [
     "SORT_KEY",
     "CACHE_KEY",
 ];
+const PASSWORD_ENDINGS: [&str; 4] = ["password", "passwd", "_pass", "secret"];
 const FILE_ENDINGS: [&str; 5] = [".key", ".pem", ".crt", ".p12", ".json"];
 /// A shorter value is a switch, such as `False`.
 const SECRET_LEN_MIN: usize = 6;
@@ -62,6 +63,32 @@ pub(super) fn secrets<'a>(name: &str, value: &'a str) -> Vec<&'a str> {
         secrets.extend(pieces.filter(|piece| !is_number(piece)).chain([password]));
     }
     secrets
+}
+
+/// Returns the passwords that are plain words, in lower case, unless the environment shows them
+/// openly too. So `swordfish` is a secret, but not the `postgres` of `POSTGRES_PASSWORD=postgres`.
+pub(super) fn secret_words(variables: &[(String, String)]) -> Vec<String> {
+    let mut words = Vec::new();
+    let mut everything = String::new();
+    for (name, value) in variables {
+        let (name, value) = (name.to_ascii_lowercase(), value.to_ascii_lowercase());
+        let value = value.trim_matches(SPACES);
+        everything += &format!("{name}={value}\n");
+
+        let is_password = PASSWORD_ENDINGS.iter().any(|ending| name.ends_with(ending));
+        let own = if is_password { vec![value] } else { passwords(value) };
+        words.extend(own.into_iter().filter(|it| is_long_word(it)).map(str::to_owned));
+    }
+
+    let is_secret = |word: &&String| {
+        everything.matches(word.as_str()).count() == words.iter().filter(|it| it == word).count()
+    };
+    words.iter().filter(is_secret).cloned().collect()
+}
+
+/// A shorter word, such as `secret`, is too common in errors.
+fn is_long_word(text: &str) -> bool {
+    text.len() >= 8 && text.bytes().all(|byte| byte.is_ascii_lowercase())
 }
 
 /// Returns the strings of JSON without its keys, or else the value itself.

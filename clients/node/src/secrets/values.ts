@@ -18,7 +18,11 @@ export class Values {
   /** The first bytes of each fragment. One lookup here rules out most places of a text. */
   readonly #heads = new Set<string>();
 
-  constructor(secrets: string[]) {
+  constructor(
+    secrets: string[],
+    /** The plain words that are masked all the same. */
+    private readonly secretWords: string[],
+  ) {
     for (const { bytes } of secrets.flatMap((secret) => forms(encode(secret)))) {
       if (bytes.length < VALUE_LENGTH_MIN) continue;
 
@@ -53,9 +57,11 @@ export class Values {
         const start = charBoundary(text, first > 0 ? form.end(first - 1) : 0, -1);
         const end = charBoundary(text, form.end(after - 1), 1);
 
-        const isWhole = this.#whole.has(form.bytes.slice(first, after));
+        const found = form.bytes.slice(first, after);
+        const isWhole = this.#whole.has(found);
         const isWanted = isWhole || extent === "fragments";
-        if (isWanted && !isOrdinary(text.slice(start, end), isWhole)) finds.push([start, end]);
+        const isKept = isOrdinary(text.slice(start, end), isWhole) && !this.secretWords.includes(found);
+        if (isWanted && !isKept) finds.push([start, end]);
       }
     }
     return finds;

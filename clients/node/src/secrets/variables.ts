@@ -34,6 +34,16 @@ export function secrets(name: string, untrimmed: string): string[] {
   return [...own, ...parameters, ...passwords, ...pieces];
 }
 
+/** Returns the passwords that are plain words, unless the environment shows them openly too. */
+export function secretWords(variables: [string, string][]): string[] {
+  const lower = variables.map(([name, value]) => [name.toLowerCase(), value.toLowerCase().trim()] as const);
+  const everything = lower.map(([name, value]) => `${name}=${value}`).join("\n");
+
+  const passwords = lower.flatMap(([name, value]) => (/(?:password|passwd|_pass|secret)$/.test(name) ? [value] : passwordsIn(value)));
+  const words = passwords.filter((password) => /^[a-z]{8,}$/.test(password));
+  return words.filter((word) => everything.split(word).length - 1 === words.filter((it) => it === word).length);
+}
+
 /** Returns the strings of JSON without its keys, or else the value itself. */
 function strings(value: string): string[] {
   const isJson = /^[{[]/.test(value) && /[}\]]$/.test(value) && value.includes('"');

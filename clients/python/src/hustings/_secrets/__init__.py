@@ -5,7 +5,7 @@ import os
 
 from .patterns import mask_patterns
 from .values import Values
-from .variables import secrets
+from .variables import secret_words, secrets
 
 
 def without_passwords(text: str) -> str:
@@ -20,4 +20,5 @@ def without_passwords(text: str) -> str:
 
 @functools.lru_cache(maxsize=1)
 def _values_of(variables: tuple[tuple[str, str], ...]) -> Values:
-    return Values(secret for name, value in variables for secret in secrets(name, value))
+    every = (secret for name, value in variables for secret in secrets(name, value))
+    return Values(every, secret_words(variables))

@@ -18,7 +18,8 @@ Extent = Literal["whole", "fragments"]
 class Values:
     """A set of secrets, each in all its forms."""
 
-    def __init__(self, secrets: Iterable[str]) -> None:
+    def __init__(self, secrets: Iterable[str], secret_words: Iterable[str]) -> None:
+        self._secret_words = {word.encode() for word in secret_words}
         every = (form.data for secret in secrets for form in forms(encode(secret)))
         self._whole = {value for value in every if len(value) >= _VALUE_LEN_MIN}
         self._fragments = {
@@ -50,7 +51,8 @@ class Values:
 
                 is_whole = data[first:after] in self._whole
                 is_wanted = is_whole or extent == "fragments"
-                if is_wanted and not _is_ordinary(text[start:end], is_whole):
+                is_secret_word = data[first:after] in self._secret_words
+                if is_wanted and (is_secret_word or not _is_ordinary(text[start:end], is_whole)):
                     yield start, end
 
     def _runs(self, data: bytes) -> list[tuple[int, int]]:

@@ -1,7 +1,7 @@
 """Finds the secrets in a variable. `src/host/secrets/variables.rs` explains the rules."""
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 
 from .escapes import encode
 from .patterns import find_passwords
@@ -21,6 +21,7 @@ _ORDINARY_NAME = re.compile(
 _PATH = re.compile(r"^(?:/[^/][a-z]{2,}/|.:\\|\.\.?/|~/)|\.(?:key|pem|crt|p12|json)$")
 _URL = re.compile(r"[A-Za-z0-9+.:-]*?://(.*)", re.DOTALL)
 _HTTP_USER = re.compile(r"[A-Za-z0-9+.:-]*https?://([^:/?#@]*)@")
+_LONG_WORD = re.compile(r"[a-z]{8,}")
 _NUMBER = re.compile(r"[0-9]*")
 # A shorter value is a switch, such as `False`.
 _SECRET_LEN_MIN = 6
@@ -41,6 +42,19 @@ def secrets(name: str, value: str) -> Iterator[str]:
     for password in filter(_is_long, _passwords(value)):
         yield password
         yield from (it for it in re.split(r"[/?#@:%\[\]]", password) if not _NUMBER.fullmatch(it))
+
+
+def secret_words(variables: Iterable[tuple[str, str]]) -> set[str]:
+    """Returns the passwords that are plain words, unless the environment shows them openly too."""
+    words: list[str] = []
+    everything = ""
+    for name, value in variables:
+        name, value = name.lower(), value.lower().strip(_SPACES)
+        everything += f"{name}={value}\n"
+
+        is_password = name.endswith(("password", "passwd", "_pass", "secret"))
+        words += filter(_LONG_WORD.fullmatch, [value] if is_password else _passwords(value))
+    return {word for word in words if everything.count(word) == words.count(word)}
 
 
 def _strings(value: str) -> list[str]:
