@@ -222,11 +222,13 @@ export class Claim {
     } else {
       before.push("BEGIN", this.#fill(postgres.SHORT_LIMITS, short));
     }
-    if (this.isShared) before.push(this.#fill(postgres.SHORT_LATE_LOCKS, short));
+
+    // The cursor comes last, so that its snapshot has the token that the fence has seen.
+    const last = this.isShared ? [this.#fill(postgres.SHORT_LATE_LOCKS, short)] : after;
 
     try {
       const verb = rewrites && !this.isShared ? REWRITE_ROWS : SELECT_ROWS;
-      return await this.#takeShort(session, before, { ...short, verb }, after);
+      return await this.#takeShort(session, before, { ...short, verb }, last);
     } catch (error) {
       const code = codeOf(error);
       const hasTimedOut = (code === TIMED_OUT || code === LOCK_TIMED_OUT) && !String(error).includes("user request");

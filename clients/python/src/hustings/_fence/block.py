@@ -82,6 +82,7 @@ async def transaction(driver: Driver, claim: Claim) -> AsyncIterator[None]:
             if short is not None and is_marked and has_mark and is_simple:
                 has_mark = not (short.sees_mark(driver) or driver.check_at_commit(sql.RELEASE))
             await _verify(driver, claim, use, has_mark)
+        claim.record_key()
 
 
 def open_claim(driver: Driver) -> Claim:

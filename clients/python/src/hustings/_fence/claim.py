@@ -129,6 +129,14 @@ class Claim:
         """Call it once `enter` has committed."""
         if self._facts is not None:
             self._entries.databases.record(self._facts, self.resource)
+        self.record_key()
+
+    def record_key(self) -> None:
+        """Opens the short path to later calls. Call it once the token is committed.
+
+        A shared block declares its cursor before it takes the fence, and that must see the token.
+        """
+        if self._facts is not None and self._facts.has_tables:
             self._entries.record_key(self.resource, self._facts)
 
     async def create_tables(self, driver: Driver) -> None:
@@ -195,8 +203,6 @@ class Claim:
             self._log_creation()
         if creates and self._is_enter:
             self._facts = Facts.parse(await driver.fetch(self._fill(sql.PREPARE)))
-        if self._facts is not None and self._facts.has_tables:
-            self._entries.record_key(self.resource, self._facts)
         self.confirm_lease()
 
     async def close(self, driver: Driver) -> None:
