@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import os
 import signal
 import sqlite3
 import time
@@ -108,3 +109,18 @@ def test_a_leader_writes_while_it_stops(member):
         wait_for("the work", lambda: member.work()["state"] == "running")
 
     assert outcomes == ["written"]
+
+
+@pytest.mark.filterwarnings("ignore:.*fork:DeprecationWarning")
+def test_a_forked_child_is_told_how_to_fence(member):
+    async def work(lead):
+        if (child := os.fork()) == 0:
+            try:
+                write(lead)
+            except fence.FenceRefused as error:
+                os._exit(0 if "fence_env" in str(error) else 1)
+            finally:
+                os._exit(2)
+        return os.waitpid(child, 0)[1]
+
+    assert run_once(work, as_job=False) == 0

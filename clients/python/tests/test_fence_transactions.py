@@ -162,6 +162,24 @@ async def test_a_block_that_has_swallowed_a_cancelled_statement_raises(store, db
     assert store.committed() == []
 
 
+@with_drivers(lambda driver: "async" in driver)
+async def test_repeated_cancellations_leave_no_transaction_open(store, db):
+    async def write_slowly():
+        async with db.fenced(leader(1), shared=True):
+            await db.run("SELECT pg_sleep(1)")
+
+    sleepers = "SELECT pid FROM pg_stat_activity WHERE wait_event = 'PgSleep'"
+    task = asyncio.create_task(write_slowly())
+    await asyncio.to_thread(wait_for, "the block to sleep", lambda: store.committed(sleepers))
+    while task.cancel():
+        await asyncio.sleep(0)
+
+    # A connection that is still in the transaction would take every later block with it.
+    unfinished = "SELECT pid FROM pg_stat_activity WHERE state LIKE 'idle in transaction%'"
+    await asyncio.to_thread(wait_for, "the sleep to end", lambda: not store.committed(sleepers))
+    await asyncio.to_thread(wait_for, "the rollback", lambda: not store.committed(unfinished))
+
+
 @each_postgres_driver
 async def test_a_block_leaves_its_connection_as_it_was(store, db):
     for _ in range(2):

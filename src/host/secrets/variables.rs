@@ -57,6 +57,12 @@ pub(super) fn secrets<'a>(name: &str, value: &'a str) -> Vec<&'a str> {
     let parameters = parameters.filter_map(|parameter| parameter.split_once('='));
     secrets.extend(parameters.filter_map(|(name, value)| named(name, value)));
 
+    // The fields of JSON, as in `{"password": "SECRET"}`.
+    let parts = Vec::from_iter(value.split('"'));
+    let fields =
+        parts.array_windows().filter(|[_, between, _]| between.trim_matches(SPACES) == ":");
+    secrets.extend(fields.filter_map(|[name, _, value]| named(name, value)));
+
     // A parser that stops at an unencoded character quotes only a piece of the password.
     for password in passwords(value).into_iter().filter(|it| it.len() >= SECRET_LEN_MIN) {
         let pieces = password.split(['/', '?', '#', '@', ':', '%', '[', ']']);

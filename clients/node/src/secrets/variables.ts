@@ -28,10 +28,14 @@ export function secrets(name: string, untrimmed: string): string[] {
     return at < 0 ? [] : named(parameter.slice(0, at), parameter.slice(at + 1));
   });
 
+  // The fields of JSON, as in `{"password": "SECRET"}`.
+  const parts = value.split('"');
+  const fields = parts.flatMap((field, at) => (parts[at + 1]?.trim() === ":" ? named(field, parts[at + 2] ?? "") : []));
+
   // A parser that stops at an unencoded character quotes only a piece of the password.
   const passwords = passwordsIn(value).filter(isLong);
   const pieces = passwords.flatMap((password) => password.split(/[/?#@:%[\]]/)).filter((it) => !NUMBER.test(it));
-  return [...own, ...parameters, ...passwords, ...pieces];
+  return [...own, ...parameters, ...fields, ...passwords, ...pieces];
 }
 
 /** Returns the passwords that are plain words, unless the environment shows them openly too. */

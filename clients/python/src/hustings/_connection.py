@@ -456,7 +456,7 @@ class Connection:
         if self._lease is not None:
             # Its watchers belong to the parent's event loop, so they are not notified.
             for lease in (self._lease, *self._lease.attempts.values()):
-                lease.is_lost = lease.is_stopping = True
+                lease.is_lost = lease.is_stopping = lease.is_inherited = True
         self._is_connected = False
         self._channel.disown()
 

@@ -66,6 +66,8 @@ class Lease:
         # The whole seconds of the longest lease so far, which follows `tolerate_pauses`.
         self.tolerated_pause = 0
         self.is_lost = False
+        # This process is a forked child of the one that leads.
+        self.is_inherited = False
         self.is_stopping = False
         # The caller waits for the work to end. Continuous jobs may not have been asked to stop yet.
         self.is_leaving = False

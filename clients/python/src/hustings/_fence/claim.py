@@ -238,8 +238,12 @@ class Claim:
 
         The tables alone cannot tell: they may have lost a newer token, and attempts share theirs.
         """
-        if self._lease is not None and not self._lease.confirm_in_place():
-            raise self._refusal(f"{self._lease} was cancelled or has ended")
+        if self._lease is None or self._lease.confirm_in_place():
+            return
+        if self._lease.is_inherited:
+            remedy = "Give it the variables of `lead.fence_env()`, and leave out `lead`"
+            raise self._refusal(f"a forked child has no lease. {remedy}")
+        raise self._refusal(f"{self._lease} was cancelled or has ended")
 
     async def _prepare(self, driver: Driver) -> bool:
         """Returns whether the opening statement is to create the tables, or refuses that."""

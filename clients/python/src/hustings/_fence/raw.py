@@ -140,8 +140,7 @@ class Asyncpg(_Postgres):
                 with checking_mark():
                     await self.db.execute(f"{self._check}; COMMIT")
         except BaseException:
-            with contextlib.suppress(Exception):
-                await transaction.rollback()
+            await self._roll_back(transaction)
             raise
 
         if self._check is None:
@@ -149,6 +148,16 @@ class Asyncpg(_Postgres):
         else:
             # This is all that `commit` does, apart from its round trip.
             transaction._connection._top_xact = None
+
+    async def _roll_back(self, transaction: Any) -> None:
+        try:
+            await transaction.rollback()
+        except BaseException as error:
+            # After a second cancellation, the next block would join a transaction that nobody commits.
+            with contextlib.suppress(Exception):
+                self.db.terminate()
+            if not isinstance(error, Exception):
+                raise
 
     def check_at_commit(self, statement: str) -> bool:
         # asyncpg does not show whether a transaction has failed, so it has no `reported_mark`.
@@ -253,8 +262,11 @@ class Psycopg(_Postgres):
         except BaseException:
             try:
                 await result_of(self.db.rollback())
-            except Exception:  # noqa: BLE001 - the first error is the one to report
+            except BaseException as error:
+                # The next block would commit this one's writes. The first error is the one to report.
                 await result_of(self.db.close())
+                if not isinstance(error, Exception):
+                    raise
             raise
         await result_of(self.db.commit())
 

@@ -38,6 +38,12 @@ def secrets(name: str, value: str) -> Iterator[str]:
         if "=" in parameter:
             yield from _named(*parameter.split("=", 1))
 
+    # The fields of JSON, as in `{"password": "SECRET"}`.
+    parts = value.split('"')
+    for field, between, string in zip(parts, parts[1:], parts[2:], strict=False):
+        if between.strip(_SPACES) == ":":
+            yield from _named(field, string)
+
     # A parser that stops at an unencoded character quotes only a piece of the password.
     for password in filter(_is_long, _passwords(value)):
         yield password
