@@ -121,6 +121,6 @@ def test_a_forked_child_is_told_how_to_fence(member):
                 os._exit(0 if "fence_env" in str(error) else 1)
             finally:
                 os._exit(2)
-        return os.waitpid(child, 0)[1]
+        return (await asyncio.to_thread(os.waitpid, child, 0))[1]
 
     assert run_once(work, as_job=False) == 0
