@@ -1,6 +1,7 @@
 //! `hustings job`, and handovers that wait for runs, against members with real sockets.
 
 use std::io::{BufRead, BufReader};
+use std::pin::pin;
 use std::process::{Child, ChildStderr, Command, Stdio};
 use std::time::Duration;
 
@@ -127,8 +128,8 @@ impl Background {
     }
 }
 
-/// Starts a proxy that ends every connection after `limit`. Returns its address, and how many it has
-/// ended.
+/// Starts a proxy that ends three connections, each after `limit`. Returns its address, and how many
+/// it has ended. A later one may carry the move itself, whose outcome a cut would leave unknown.
 pub(super) async fn cutting_proxy(target: &str, limit: Duration) -> (String, watch::Receiver<u32>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
@@ -140,9 +141,15 @@ pub(super) async fn cutting_proxy(target: &str, limit: Duration) -> (String, wat
             let mut member = TcpStream::connect(&target).await.unwrap();
             let count = count.clone();
             tokio::spawn(async move {
-                let copy = tokio::io::copy_bidirectional(&mut client, &mut member);
-                if tokio::time::timeout(limit, copy).await.is_err() {
+                let mut copy = pin!(tokio::io::copy_bidirectional(&mut client, &mut member));
+                if tokio::time::timeout(limit, &mut copy).await.is_ok() {
+                    return;
+                }
+
+                if *count.borrow() < 3 {
                     count.send_modify(|count| *count += 1);
+                } else {
+                    let _ = copy.await;
                 }
             });
         }
