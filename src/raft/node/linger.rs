@@ -59,6 +59,8 @@ impl Common {
         let is_needed = follows && self.is_member(&self.config.node);
         match linger.leave_at {
             Some(leave_at) if is_needed && self.now < leave_at => leave_at.min(linger.ask_at),
+            // A control has come after the shutdown, and no step has acted on it yet.
+            None if is_needed && self.stopping => self.now,
             _ => Time::NEVER,
         }
     }
