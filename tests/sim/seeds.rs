@@ -155,6 +155,14 @@ fn the_same_seed_gives_the_same_run_of_electors() {
     assert_ne!(shared_run(1).fingerprint, shared_run(2).fingerprint);
 }
 
+/// A member returns to a former disk, and repeats its start's number. The leader must forget what the
+/// process before it has reported.
+#[test]
+fn a_report_ends_with_the_process_that_made_it() {
+    let (report, _) = stack::operate(50_000_705_051, Detail::Hash);
+    assert!(report.violation.is_none(), "{report}");
+}
+
 #[test]
 fn random_operator_actions_violate_no_property() {
     side_by_side(few_or_many(4, 384), |seeds| {

@@ -14,7 +14,7 @@ use crate::raft::message::{
 };
 use crate::raft::node::{Input, Node};
 use crate::raft::record::{MEMBERS_MAX, RecordId};
-use crate::raft::types::{DiskId, Incarnation, NodeId, Term, Time};
+use crate::raft::types::{DiskId, NodeId, StartId, Term, Time};
 
 #[derive(Debug)]
 pub(crate) struct LastState {
@@ -23,7 +23,8 @@ pub(crate) struct LastState {
     pub(super) heard_since: Time,
     /// The connection to it was lost after its last message.
     pub(crate) is_lost: bool,
-    incarnation: Incarnation,
+    /// Tells a restart. The start's number would not, because a former disk can repeat it.
+    start_id: StartId,
     pub(super) disk_id: DiskId,
     pub(crate) priority: u8,
     pub(crate) term: Term,
@@ -212,7 +213,7 @@ impl Peers {
         // Before a member gets a state, those of former members are dropped.
         let known = self.last_state(&from.node);
         let is_steady =
-            known.is_some_and(|it| it.incarnation == from.incarnation && it.is_heard(now, node));
+            known.is_some_and(|it| it.start_id == from.start_id && it.is_heard(now, node));
         let former_admission = known.map(|it| it.admission);
         let listed_disk = known.map_or_else(|| listed_disk(node, &from.node), |it| it.listed_disk);
         if known.is_none() {
@@ -234,7 +235,7 @@ impl Peers {
             received_at: now,
             heard_since: now,
             is_lost: false,
-            incarnation: from.incarnation,
+            start_id: from.start_id,
             disk_id: from.disk,
             priority: from.priority,
             term: Term::default(),
@@ -252,7 +253,7 @@ impl Peers {
             restarted_at: None,
         });
 
-        if state.incarnation != from.incarnation {
+        if state.start_id != from.start_id {
             // Only a restart or a granted request (see `record_reply`) clears a disk failure.
             state.has_disk_failed = false;
             state.status = None;
@@ -266,7 +267,7 @@ impl Peers {
         state.received_at = now;
         state.admission = admission;
         state.priority = from.priority;
-        state.incarnation = from.incarnation;
+        state.start_id = from.start_id;
         state.disk_id = from.disk;
         Some(state)
     }
