@@ -246,8 +246,10 @@ impl Grants {
         let stored_max = outgoing.durable.map(|state| state.promise_max).unwrap_or_default();
         // The grant began when the request arrived, and the reply may have waited for the disk.
         let remaining = (call.received + promised).since(outgoing.now);
+        // A leader that has resigned meanwhile relies on no grant (E4), so a restart may forget it.
+        let is_released = self.released.contains(&(call.from.clone(), call.term));
         hold!(
-            promised <= call.promise && remaining <= stored_max,
+            promised <= call.promise && (remaining <= stored_max || is_released),
             "E3",
             "grants a lease of {promised:?} of {:?}, of which {remaining:?} remain, at most {stored_max:?}",
             call.promise

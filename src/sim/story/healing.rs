@@ -67,7 +67,16 @@ fn first_voter_unless(
 ) -> Option<usize> {
     let record = committed_record(cluster)?;
     let mut voters = (0..cluster.len()).filter(|at| lists_voter(record, cluster.name(*at)));
-    voters.find(|at| !holds(cluster, record, *at))
+    voters.find(|at| !holds(cluster, record, *at) && !is_stranded(cluster, record, *at))
+}
+
+/// S13: a node without a record believes only its configured members. If none of them is left, it
+/// raises an alarm, and an operator must give it the current list.
+fn is_stranded(cluster: &Cluster, record: &Record, at: usize) -> bool {
+    let config = &cluster.hosts[at].config;
+    let mut others = config.members.iter().filter(|name| **name != config.node);
+    let is_empty = cluster.node(at).is_some_and(|node| node.hard_state().record.is_none());
+    is_empty && others.all(|name| record.member(name).is_none())
 }
 
 /// Whether the host runs on the admitted disk that `record` names, and is past its quarantine.

@@ -93,6 +93,10 @@ impl Engine {
         workers.any(|at| self.is_quorum_connected(at, &open))
     }
 
+    pub(super) fn is_led_by_witness(&self) -> bool {
+        self.cluster.leaders().iter().any(|(at, _)| self.cluster.hosts[*at].is_witness)
+    }
+
     /// A node with two-way links to a majority of nodes that may vote, itself included, whichever
     /// record is in force.
     pub(crate) fn quorum_connected(&self, open: &dyn Fn(usize, usize) -> bool) -> Option<usize> {

@@ -92,6 +92,9 @@ impl Engine {
         let delay = write * writes_max + self.excess_quarantine() + self.time_for_split_votes();
         let longest = if applies { limit + delay } else { limit };
 
+        // E12: a witness that leads may admit the disks that a worker needs, and hand over afterwards.
+        let could_elect_worker = self.can_elect_worker();
+
         // At least `limit` passes, even if a leader emerges sooner or the rule does not apply.
         let start = self.cluster.now();
         let (found, terms) = self.await_leader(longest);
@@ -105,7 +108,8 @@ impl Engine {
             self.settled = false;
             return;
         }
-        self.settled = found && write.is_zero() && self.can_elect_worker();
+        let awaits_handover = !could_elect_worker && self.is_led_by_witness();
+        self.settled = found && write.is_zero() && self.can_elect_worker() && !awaits_handover;
         if !found {
             let text = format!("no exclusive leader within {longest:?}: {}", self.roles());
             return self.report(property, text);
