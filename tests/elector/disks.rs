@@ -76,6 +76,22 @@ impl Machines {
     }
 }
 
+/// E3: a fence floor means that a former cluster's leader may still have a lease.
+#[tokio::test(start_paused = true)]
+async fn a_sole_volatile_member_waits_one_lease_only_if_it_has_a_floor() {
+    for (floor, waits) in [(0, false), (1_000_000, true)] {
+        let transport = MemoryNetwork::new(1).transport(&node("a"));
+        let builder = Elector::builder().cluster("planner").node("a").members(["a"]);
+        let builder = builder.expect_members(1).transport(transport).volatile().fence_floor(floor);
+
+        let began = Instant::now();
+        let groups = builder.start_groups(["mail", "reports"]).await.expect("it starts");
+        let _lead = groups[0].campaign().await.expect("it leads");
+
+        assert_eq!(began.elapsed() > Duration::from_secs(2), waits, "{:?}", began.elapsed());
+    }
+}
+
 /// F1: a cluster that is bootstrapped again issues fencing tokens above `fence_floor`. The floor of
 /// a member that joins a running cluster changes neither the leader nor the term.
 #[tokio::test]

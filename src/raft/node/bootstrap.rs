@@ -300,9 +300,11 @@ impl Bootstrap {
     /// first lease waits, unless a sole member has replaced only itself. A fence floor means that
     /// there was such a cluster, and a volatile member cannot tell: then the votes wait too.
     fn end_quarantine(&self, common: &mut Common, members: usize) {
-        let is_plain = common.config.fence_floor == 0
-            && self.consent == (Consent::Given { keeps_quarantine: false });
+        if common.config.fence_floor > 0 {
+            return;
+        }
 
+        let is_plain = self.consent == (Consent::Given { keeps_quarantine: false });
         if members == 1 && (is_plain || common.config.volatile) {
             common.promises.forget_earlier_life();
         } else if is_plain && !common.config.volatile {
