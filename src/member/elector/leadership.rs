@@ -360,7 +360,8 @@ impl Leadership {
 
     /// Gives up leadership without waiting: every clone becomes invalid, and the cancellation token
     /// fires. The node steps down once its work has ended, or the last clone of the handle from
-    /// `Elector::campaign` is dropped.
+    /// `Elector::campaign` is dropped. The guard of a request stays valid until the other jobs have
+    /// ended, as in any handover.
     ///
     /// If the work then returns `Ok`, `while_leader` runs it again when this node next leads.
     pub fn resign(&self) {
@@ -430,7 +431,7 @@ impl Leadership {
     /// The transfer asks the work to stop, and waits until it has. Awaited inside that work, this
     /// returns [`TransferError::AfterThisWork`] once the transfer is certain: the work should then
     /// return, and `while_leader` runs it again when this node next leads. After a refusal, the
-    /// work goes on.
+    /// work goes on. The guard of a request counts as that work, in any task.
     ///
     /// Do not await this in a task that the work waits for, or while you hold the handle from
     /// [`Elector::campaign`](super::Elector::campaign): it would block until `drain_limit` passes.

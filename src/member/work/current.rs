@@ -37,9 +37,11 @@ pub(crate) fn of(handle: &Handle) -> Option<Arc<Session>> {
     find_session(|work| work.is_of(handle))
 }
 
-/// Returns the caller's session if it runs under the same lease as `session`.
-pub(crate) fn of_lease(session: &Session) -> Option<Arc<Session>> {
-    find_session(|work| Arc::ptr_eq(&work.lease, &session.lease))
+/// Returns the caller's session if it runs under the same lease as `session`. A request's handler is
+/// no polled work, but a handover waits for its guard all the same.
+pub(crate) fn of_lease(session: &Arc<Session>) -> Option<Arc<Session>> {
+    let polled = find_session(|work| Arc::ptr_eq(&work.lease, &session.lease));
+    polled.or_else(|| session.serves_requests().then(|| session.clone()))
 }
 
 /// Gives the span an error status if the caller's work is dropped while the span is open.
@@ -102,7 +104,10 @@ pub(crate) async fn await_reply<T>(
         biased;
         answer = outcome => Some(answer),
         () = work.lease.stop_token().cancelled() => {
-            work.ask_to_stop(crate::member::driver::LossCause::Resigning);
+            // Requests go on until the other jobs have ended.
+            if !work.serves_requests() {
+                work.ask_to_stop(crate::member::driver::LossCause::Resigning);
+            }
             None
         }
     };

@@ -70,7 +70,7 @@ impl Session {
     }
 
     /// Requests come as clients send them, so they say nothing about progress.
-    fn serves_requests(&self) -> bool {
+    pub(crate) fn serves_requests(&self) -> bool {
         self.on_handover == OnHandover::StopLast
     }
 

@@ -47,6 +47,22 @@ async fn a_handover_waits_for_the_open_requests_and_admits_no_new_ones() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_handler_that_awaits_its_own_transfer_does_not_hold_it_up() {
+    let site = Site::start(builder(MINUTE), no_jobs).await;
+    sleep(SECOND).await;
+    let guard = site.guard().await;
+    let (leader, began) = (guard.node().clone(), Instant::now());
+
+    let outcome = guard.transfer_to(None).await;
+    assert_eq!(outcome, Err(hustings::elector::TransferError::AfterThisWork));
+    drop(guard);
+
+    sleep(HANDOVER_MAX).await;
+    assert_ne!(site.server().await, leader);
+    assert!(began.elapsed() <= 2 * HANDOVER_MAX, "{:?}", began.elapsed());
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_request_that_never_ends_is_cut_off_at_the_shorter_limit() {
     type New = fn(&World, &NodeId, &hustings::Elector) -> Requests;
     let default: New = |_, _, elector| Requests::new(elector);
