@@ -63,7 +63,8 @@ use crate::raft::record::HardState;
 use crate::raft::types::{Term, Time};
 
 pub use crate::raft::promise::Lease;
-pub use io::{Consent, Control, Input, Output, Persist};
+pub(crate) use io::Consent;
+pub use io::{Control, Input, Output, Persist};
 pub use refused::{MembershipRefused, TransferRefused};
 
 use bootstrap::Bootstrap;
@@ -100,7 +101,7 @@ impl Node {
         Node::with_bootstrap(Bootstrap::new(), config, state, seed, now, out)
     }
 
-    /// Like [`Node::new`], but the node does not bootstrap before [`Control::Consent`].
+    /// Like [`Node::new`], but the node does not bootstrap before [`Node::set_consent`].
     pub(crate) fn without_consent(
         config: Config,
         state: HardState,

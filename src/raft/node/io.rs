@@ -7,7 +7,7 @@ use bytes::Bytes;
 
 use crate::raft::event::{CallId, Event, Revocation, WriteId};
 use crate::raft::message::{
-    CallError, HandoverReason, MemberHealth, Reply, Request, RequestId, Standing, Willingness,
+    CallError, HandoverReason, Reply, Request, RequestId, Standing, Willingness,
 };
 use crate::raft::record::HardState;
 use crate::raft::types::{NodeId, TraceContext};
@@ -107,10 +107,6 @@ pub enum Input {
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Control {
-    /// Whether a node without a record may bootstrap. The next tick, due at once, acts on it.
-    Consent(Consent),
-    /// This node's place in the order of a new cluster's first campaigns; 0 is first.
-    FirstPlace(usize),
     /// Whether this node campaigns as soon as it has evidence, which is the default. Otherwise it
     /// waits for as long as the leader's work could go on. This also applies to a wait that has begun.
     EarlyElection(bool),
@@ -140,18 +136,16 @@ pub enum Control {
     /// Whether replies give the priority 0. The leader then prefers other successors, but can still
     /// choose this node.
     AvoidSuccession(bool),
-    /// The application's status text, for the leader. An empty one removes the last.
+    /// The application's status text, for the leader. An empty one removes the last. A longer one
+    /// than [`STATUS_LEN_MAX`](crate::observer::STATUS_LEN_MAX) bytes is cut.
     Status(Arc<str>),
-    /// This member's problems, for the leader.
-    Health(Arc<MemberHealth>),
     /// The answer for a member that [asks for it](crate::message::Request::asks_standing).
     Standing(Standing),
 }
 
 /// Whether a node without a record takes part in a bootstrap.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum Consent {
+pub(crate) enum Consent {
     /// The node only probes for an existing cluster: its configured members, and these nodes, whose
     /// addresses are configured elsewhere.
     Withheld(Vec<NodeId>),

@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::request::PendingRequest;
-use crate::raft::message::{MemberHealth, Reply, ReplyBody, Standing};
-use crate::raft::types::Time;
+use crate::raft::message::{MemberHealth, Reply, ReplyBody, STATUS_LEN_MAX, Standing};
+use crate::raft::types::{Time, truncated};
 
 /// The status and the health are repeated this often, since replies get lost and leaders change.
 const REPEAT_EVERY: Duration = Duration::from_secs(1);
@@ -22,7 +22,9 @@ pub(super) struct Report {
 
 impl Report {
     pub(super) fn set_status(&mut self, status: Arc<str>) {
-        self.status = Some(status);
+        // The leader's transport would refuse the whole reply.
+        let fits = status.len() <= STATUS_LEN_MAX;
+        self.status = Some(if fits { status } else { truncated(&status, STATUS_LEN_MAX).into() });
         self.due_at = Time::ZERO;
     }
 

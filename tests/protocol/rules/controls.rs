@@ -97,3 +97,45 @@ fn only_a_member_that_asks_learns_the_standing() {
         assert_eq!(reply(&out).standing.is_some(), is_told, "{from} {asks}");
     }
 }
+
+#[test]
+fn a_long_status_is_cut_to_what_a_transport_accepts() {
+    let mut a = abc().start();
+    a.follow("b", 1);
+
+    a.step(Input::Control(Control::Status("é".repeat(1000).into())));
+
+    let out = a.heartbeat("b", 1);
+    let ReplyBody::Append { status, .. } = &reply(&out).body else { panic!("no append") };
+    assert_eq!(status.as_deref().map(str::len), Some(hustings::observer::STATUS_LEN_MAX));
+}
+
+#[test]
+fn extreme_controls_cause_no_panic_in_any_role() {
+    let controls = [
+        Control::Linger { signalled_ago: Duration::MAX, limit: Duration::MAX },
+        Control::LimitLinger(Duration::MAX),
+        Control::LimitLinger(Duration::ZERO),
+        Control::SuccessorAfterFailure(Some(node("stranger"))),
+        Control::StorageBlocked(true),
+        Control::AbandonWork,
+        Control::AbandonCommit,
+    ];
+
+    for (first, leads) in (0..controls.len()).flat_map(|at| [(at, false), (at, true)]) {
+        let mut a = abc().start();
+        if leads {
+            a.lead();
+        } else {
+            a.follow("b", 1);
+        }
+
+        for control in &controls[first..] {
+            a.step(Input::Control(control.clone()));
+            a.step(Input::RevokeFor(Revocation::WorkEnded, HandoverReason::Failure));
+            a.step(Input::Shutdown);
+            a.pass(Duration::from_secs(1));
+        }
+        assert!(a.node.lease().is_none_or(|lease| !lease.is_exclusive(a.now)), "{first}");
+    }
+}

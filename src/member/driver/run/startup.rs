@@ -23,7 +23,7 @@ use crate::member::work::running::RunningWork;
 use crate::net::transport::{Arrivals, Inbox};
 use crate::observe::gauges::Gauges;
 use crate::raft::config::Config;
-use crate::raft::node::{Control, Input, Node};
+use crate::raft::node::Node;
 use crate::raft::record::HardState;
 
 impl Driver {
@@ -149,7 +149,7 @@ impl Driver {
         // The core must not bootstrap a cluster until `policy/bootstrap.rs` consents.
         let mut node = Node::without_consent(config, state, io.clock.random(), now, &mut io.out);
         if let Some(place) = place {
-            node.step(now, Input::Control(Control::FirstPlace(place)), &mut io.out);
+            node.set_first_place(place);
         }
 
         // The loop may be this late before the health check counts it as stalled.

@@ -70,7 +70,7 @@ impl GroupMut<'_> {
 
             let holders = diagnosis.record_holders();
             let consent = self.io.bootstrap.consent(now, node, holders, &self.io.addresses);
-            self.group.control(now, Control::Consent(consent));
+            self.group.node.set_consent(now, consent);
         }
     }
 
@@ -85,7 +85,7 @@ impl GroupMut<'_> {
             group.control(now, Control::Status(status));
         }
         if let Some(health) = group.members.take_new_health() {
-            group.control(now, Control::Health(health));
+            group.node.set_health(health);
         }
     }
 }
