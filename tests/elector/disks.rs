@@ -83,6 +83,7 @@ async fn a_sole_volatile_member_waits_one_lease_only_if_it_has_a_floor() {
         let transport = MemoryNetwork::new(1).transport(&node("a"));
         let builder = Elector::builder().cluster("planner").node("a").members(["a"]);
         let builder = builder.expect_members(1).transport(transport).volatile().fence_floor(floor);
+        let builder = virtual_time::apply(builder.timing(shipped()));
 
         let began = Instant::now();
         let groups = builder.start_groups(["mail", "reports"]).await.expect("it starts");

@@ -155,6 +155,13 @@ fn the_same_seed_gives_the_same_run_of_electors() {
     assert_ne!(shared_run(1).fingerprint, shared_run(2).fingerprint);
 }
 
+/// Cancelled work is overdue, and then ends long before it would count as stuck.
+#[test]
+fn the_watchdog_soon_forgets_overdue_work_that_has_ended() {
+    let report = stack::run(10_000_000_025, Detail::Hash);
+    assert!(report.violation.is_none(), "{report}");
+}
+
 /// A member returns to a former disk, and repeats its start's number. The leader must forget what the
 /// process before it has reported.
 #[test]

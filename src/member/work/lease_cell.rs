@@ -386,6 +386,10 @@ impl LeaseCell {
         }
     }
 
+    pub(super) fn lease_max(&self) -> Duration {
+        self.lease_max
+    }
+
     /// When the watchdog must check next. It is not notified of a revocation, so it checks at least
     /// once per lease length.
     pub(super) fn next_check_at(&self, now: Time) -> Time {

@@ -53,7 +53,8 @@ impl Session {
         let stuck_at = self.stuck_at(since);
         if now < stuck_at {
             self.mark_overrun(Overrun::Overdue);
-            return stuck_at;
+            // The watchdog keeps an entry until its next check, even if the work ends.
+            return stuck_at.min(now + self.lease.lease_max());
         }
 
         self.mark_overrun(Overrun::Stuck);
