@@ -291,3 +291,43 @@ def test_an_async_scoped_session_cannot_commit_in_another_task(request):
     with pytest.raises(HustingsError, match="would not be fenced"):
         asyncio.run(work())
     assert store.committed() == []
+
+
+@pytest.mark.parametrize("shared", [False, True])
+def test_a_session_writes_repeatedly_inside_the_outer_transaction_of_a_test(request, shared):
+    from sqlalchemy.orm import Session
+
+    store = Store("psycopg", request)
+    store.enter(leader(1))
+
+    with store.engine().connect() as connection:
+        outer = connection.begin()
+        session = Session(connection, join_transaction_mode="create_savepoint")
+        for number in range(3):
+            with fence.transaction(session, "orders", leader(1), shared=shared):
+                session.add(sqlalchemy_order()(number=number))
+
+        assert session.query(sqlalchemy_order()).count() == 3
+        session.close()
+        outer.rollback()
+
+    assert store.committed() == []
+
+
+@pytest.mark.parametrize("shared", [False, True])
+def test_a_pipeline_is_refused_after_the_tables_were_dropped(request, shared):
+    store = Store("psycopg", request)
+    store.enter(leader(1))
+
+    with store.plain() as db, db.pipeline():
+        with fence.transaction(db, "orders", leader(1), shared=shared):
+            db.execute("INSERT INTO orders VALUES (1)")
+
+        store.run("DROP TABLE raft_fence, raft_fence_group")
+        with (
+            pytest.raises(fence.FenceRefused),
+            fence.transaction(db, "orders", leader(1), shared=shared),
+        ):
+            db.execute("INSERT INTO orders VALUES (2)")
+
+    assert store.committed() == [1]

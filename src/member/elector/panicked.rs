@@ -89,7 +89,7 @@ mod tests {
         let group = of_member.group.clone();
         let panicked = Panicked { group, term: Term(1), message: "private".to_owned() };
 
-        for (reader, is_shown) in [(Reader::Trusted, true), (Reader::Stranger, false)] {
+        for (reader, is_shown) in [(Reader::Trusted, true), (Reader::OtherUser, false)] {
             let json = reader.to_json(&panicked.status(of_member.clone(), reader));
             assert_eq!(json.contains("private"), is_shown, "{json}");
         }

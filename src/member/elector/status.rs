@@ -37,7 +37,7 @@ impl Elector {
         self.status_for(Reader::Trusted).await
     }
 
-    /// Only [`Reader::to_json`] makes the result fit for a stranger.
+    /// Only [`Reader::to_json`] makes the result fit for another user.
     pub(super) async fn status_for(&self, reader: Reader) -> Status {
         let status = self.running_status(reader).await;
         match self.shared.panicked.get() {
@@ -108,7 +108,7 @@ impl Elector {
                 .iter()
                 .map(|election| election_status(election, now, reader))
                 .collect(),
-            texts_withheld: reader == Reader::Stranger,
+            texts_withheld: reader == Reader::OtherUser,
         }
     }
 

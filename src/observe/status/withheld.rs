@@ -48,7 +48,7 @@ pub(crate) enum Reader {
     /// The application itself, or a caller who may also read the journal.
     Trusted,
     /// Another user of the host.
-    Stranger,
+    OtherUser,
 }
 
 impl Reader {
@@ -69,7 +69,7 @@ impl Reader {
         if self == Reader::Trusted || text.is_empty() { text } else { NOTICE }
     }
 
-    /// Leaves a stranger the condition's own words, and the kind of each peer's fault.
+    /// Leaves another user the condition's own words, and the kind of each peer's fault.
     pub(crate) fn condition(self, mut condition: Condition) -> Condition {
         condition.detail = self.text(&condition.detail).to_owned();
         for peer in &mut condition.peers {
@@ -83,7 +83,7 @@ impl Reader {
         condition
     }
 
-    /// Describes an election, unless that would give a stranger the text of a transport's error.
+    /// Describes an election, unless that would give another user the text of a transport's error.
     pub(crate) fn election(self, election: &ElectionSummary) -> String {
         let told = election.to_string();
         if quotes_error(election) { self.text(&told).to_owned() } else { told }
@@ -106,7 +106,7 @@ fn quotes_error(election: &ElectionSummary) -> bool {
 /// Replaces the texts in `value`, except in the public fields of the objects at `path`.
 fn withhold(value: &mut Value, path: &str) {
     match value {
-        Value::String(text) => *text = Reader::Stranger.text(text).to_owned(),
+        Value::String(text) => *text = Reader::OtherUser.text(text).to_owned(),
         Value::Array(items) => items.iter_mut().for_each(|item| withhold(item, path)),
         Value::Object(fields) => {
             for (name, field) in fields.iter_mut().filter(|(name, _)| !is_public(path, name)) {
@@ -185,16 +185,16 @@ mod tests {
     }
 
     #[test]
-    fn a_stranger_gets_all_but_the_errors_and_a_trusted_reader_gets_all() {
+    fn another_user_gets_all_but_the_errors_and_a_trusted_reader_gets_all() {
         let status = complete("private");
-        for (reader, error) in [(Reader::Stranger, NOTICE), (Reader::Trusted, "private")] {
+        for (reader, error) in [(Reader::OtherUser, NOTICE), (Reader::Trusted, "private")] {
             let read: Status = serde_json::from_str(&reader.to_json(&status)).expect("a status");
             assert_eq!(read, complete(error));
         }
     }
 
     #[test]
-    fn a_condition_keeps_only_its_own_words_for_a_stranger() {
+    fn a_condition_keeps_only_its_own_words_for_another_user() {
         let causes = [PeerCause::Tls, PeerCause::Unreachable, PeerCause::Malformed];
         let peer = |cause| PeerState { node: "b".parse().expect("a name"), address: None, cause };
         let condition = Condition {
@@ -211,7 +211,7 @@ mod tests {
         };
         assert_eq!(Reader::Trusted.condition(condition.clone()), condition);
 
-        let message = Reader::Stranger.condition(condition.clone()).to_string();
+        let message = Reader::OtherUser.condition(condition.clone()).to_string();
         assert!(
             message.starts_with(condition.words()) && !message.contains("private"),
             "{message}"
@@ -226,7 +226,7 @@ mod tests {
             let told = election.to_string();
             assert_eq!(Reader::Trusted.election(&election), told);
             assert_eq!(
-                Reader::Stranger.election(&election),
+                Reader::OtherUser.election(&election),
                 if is_withheld { NOTICE } else { &told }
             );
         }

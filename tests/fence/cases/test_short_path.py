@@ -125,7 +125,7 @@ def test_a_write_that_queues_while_the_token_is_replaced_is_refused(db, start, d
     assert db.query(TOKENS) == [1]
 
 
-def test_a_role_that_may_create_nothing_takes_the_short_path(db, start, driver):
+def test_a_role_that_may_create_nothing_still_writes(db, start, driver):
     entered(start(driver, 1))
     db.query("REVOKE CREATE ON SCHEMA public FROM app", "admin")
     try:

@@ -79,7 +79,7 @@ impl Rights {
 
     pub(super) fn reader(&self) -> Reader {
         match self {
-            Rights::Probe(_) | Rights::Status(_) => Reader::Stranger,
+            Rights::Probe(_) | Rights::Status(_) => Reader::OtherUser,
             Rights::Read(_) | Rights::Admin(_) => Reader::Trusted,
         }
     }

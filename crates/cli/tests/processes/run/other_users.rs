@@ -16,7 +16,7 @@ const ROOT: u32 = 0;
 const NOBODY: u32 = 65_534;
 /// Users without an account.
 const OWNER: u32 = 47_301;
-const STRANGER: u32 = 47_302;
+const OTHER_USER: u32 = 47_302;
 
 fn mode(path: &Path) -> u32 {
     path.metadata().expect("it exists").permissions().mode() & 0o777
@@ -145,9 +145,9 @@ fn scans_sockets(cluster: &RunCluster) -> bool {
 }
 
 fn assert_admits_only_its_user_and_root(cluster: &RunCluster, user: u32) {
-    assert!(are_texts_withheld(cluster, STRANGER));
-    assert_refused(cluster, STRANGER, "resign @a");
-    assert_refused(cluster, STRANGER, "why @a");
+    assert!(are_texts_withheld(cluster, OTHER_USER));
+    assert_refused(cluster, OTHER_USER, "resign @a");
+    assert_refused(cluster, OTHER_USER, "why @a");
     assert_eq!(cluster.notes("start").len(), 1);
 
     for (resigned, user) in [user, ROOT].into_iter().enumerate() {
@@ -186,8 +186,8 @@ fn users_are_told_apart_without_netlink() {
 #[ignore = "needs root, to act as another user"]
 fn local_admin_admits_another_user() {
     let cluster = single_as(OWNER, &[], &["--local-admin"]);
-    assert!(!are_texts_withheld(&cluster, STRANGER));
-    assert_done(&cluster, STRANGER, "resign @a");
+    assert!(!are_texts_withheld(&cluster, OTHER_USER));
+    assert_done(&cluster, OTHER_USER, "resign @a");
     cluster.note("start", 1);
 }
 
@@ -198,7 +198,7 @@ fn a_user_that_the_members_namespace_leaves_unmapped_is_refused() {
     let as_other = single_as(OWNER, &["unshare", "--map-user=1000", "--map-group=1000"], &[]);
 
     for cluster in [&as_nobody, &as_other] {
-        for user in [STRANGER, ROOT] {
+        for user in [OTHER_USER, ROOT] {
             assert!(are_texts_withheld(cluster, user));
             let advice = assert_refused(cluster, user, "resign @a");
             assert!(!advice.contains("sudo"), "{advice}");
@@ -221,16 +221,16 @@ fn another_user_gets_the_verdict_on_failures_without_their_texts() {
 
         wait_for("both users to see the failure", || {
             let (of_root, text) = ask(&cluster, ROOT, "status @a");
-            let (of_stranger, withheld) = ask(&cluster, STRANGER, "status @a");
+            let (of_other, withheld) = ask(&cluster, OTHER_USER, "status @a");
             assert!(!withheld.contains(ERROR), "{withheld}");
 
             let is_told = text.contains(ERROR) && text.contains("_failing");
-            is_told && withheld.contains("_failing") && (of_root, of_stranger) == (Some(1), Some(1))
+            is_told && withheld.contains("_failing") && (of_root, of_other) == (Some(1), Some(1))
         });
 
         // A member also has the errors of the others, in the job table and as followers' faults.
         for view in ["status @b --json", "status @c --elections", "job list @a", "why @a"] {
-            let (_, text) = ask(&cluster, STRANGER, view);
+            let (_, text) = ask(&cluster, OTHER_USER, view);
             assert!(!text.contains(ERROR), "{view}: {text}");
         }
     }
