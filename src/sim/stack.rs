@@ -21,6 +21,8 @@
 //!
 //! In a tenth of the seeds, work fails, finishes or hangs on some or all members, under a
 //! `work_timeout` and sometimes beside a witness. In a twentieth, members restart with other timings.
+//! In about a sixth, all members serve `Requests` beside a continuous job, and pause more often. A
+//! handler ends its request by `lease_lost` or by `valid_until`, and checks nothing else.
 //! The work of a killed process counts as running until its lease ends.
 //!
 //! Then all faults end, and finally all members shut down.
@@ -50,6 +52,8 @@
 //! Users record their actions. Whenever no task can run, that history is checked (the ids are those
 //! of `src/properties.md`):
 //! - E1, with work that still runs: only one member works exclusively, in true time.
+//! - E14, E15 and E16: once a successor has begun, no former leader admits a request or still waits
+//!   in `lease_lost`, and each `valid_until` that it has handed out has passed.
 //! - E11 and E12: while another member is waiting to work, a leader whose work has ended, or has
 //!   exceeded its drain limit, leads for at most two election timeouts plus the lease grants to
 //!   former leaders. Time without a quorum does not count, nor does the backoff after a failure.
@@ -59,6 +63,7 @@
 //! - V15: in the seeds (`sim.rs`) with real settings, the leader is lost at the end, and work
 //!   resumes promptly.
 //! - V17: without faults, every voter of the leader's record regains its vote.
+//! - V18: in a handover, the leader admits requests until its other job has ended.
 //! - V13: work that would succeed gets to run. V14: no member reports work that does not run.
 //! - Every call returns within its bound. `shutdown` leaves no task, no lock and no listener behind.
 //! - A stalled member does not report itself healthy. A member reports ready only if a quorum of

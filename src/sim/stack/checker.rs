@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use self::reports::ReportChecker;
 use super::disk::Disk;
-use super::executor::Executor;
+use super::executor::{Executor, WRITER};
 use super::history::{History, Work};
 use super::transport::Traffic;
 use super::user::Process;
@@ -373,13 +373,23 @@ impl Snapshot<'_> {
         voters.iter().filter(votes).count() >= quorum(voters.len())
     }
 
+    fn has_stalled_disk(&self) -> bool {
+        let processes = self.processes.iter().flatten();
+        let mut writers = processes.filter_map(|process| process.machine.thread_named(WRITER));
+        writers.any(|lane| self.executor.is_stalled(lane))
+    }
+
     /// Every call returns within its bound, not counting the time in which its process was stalled.
+    /// A transfer also waits for a successor whose election needs a stalled disk (V7).
     fn check_call_bounds(&self, statuses: &[Option<Status>], interval: Duration) {
         let late = self.history.with(|entries| {
             let mut late = None;
             let unstalled =
                 |at: usize| statuses[at].as_ref().is_some_and(|status| status.unstalled);
             for call in entries.calls.values_mut().filter(|call| unstalled(call.at)) {
+                if call.awaits_successor && self.has_stalled_disk() {
+                    continue;
+                }
                 if call.left.is_zero() {
                     late.get_or_insert((call.what, call.at));
                 }

@@ -96,13 +96,15 @@ pub(super) fn draw(
     let length = timeout * (20 + u32::try_from(rounds_rng.below(30)).unwrap_or(0));
     let spare_share = if options.spare { 1.0 } else { 0.0 };
     let (loss_share, return_share) = if has_mistakes { (1.0, 1.0) } else { (0.15, 0.0) };
+    // After a pause, a handler may run before the watchdog has closed the gate or told it of the loss.
+    let (pause_share, pause_max) = if options.serves_requests() { (0.7, 0.6) } else { (0.2, 0.3) };
     // The values in `Cut` and `Flood` are placeholders, which `add_details` replaces.
     let mut sources = [
         (FaultKind::Driver, Source::draw(seed, "driver", 0.4, 0.5)),
         (FaultKind::Writer, Source::draw(seed, "writer", 0.2, 0.4)),
         (FaultKind::User, Source::draw(seed, "user", 0.3, 0.5)),
         (FaultKind::Others, Source::draw(seed, "others", 0.15, 0.5)),
-        (FaultKind::Process, Source::draw(seed, "process", 0.2, 0.3)),
+        (FaultKind::Process, Source::draw(seed, "process", pause_share, pause_max)),
         (FaultKind::Killed, Source::draw(seed, "dies", 0.3, 0.4)),
         (FaultKind::LosesDisk, Source::draw(seed, "disk", loss_share, 0.5)),
         (FaultKind::RegainsDisk, Source::draw(seed, "former disk", return_share, 1.0)),

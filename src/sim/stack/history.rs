@@ -1,17 +1,21 @@
 //! The actions of simulated applications, as they record them. The checker trusts these, not the
 //! library's reports. `at` is a member's index, and E1, F1 and F2 are rules of `src/properties.md`.
 
+mod succession;
+
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use tokio_util::sync::CancellationToken;
 
+pub(super) use self::succession::Holder;
+use self::succession::Succession;
 use super::executor::{Executor, LaneId};
 use crate::host::sync::{Arc, Mutex};
 use crate::member::elector::{Leadership, RETRY_MAX, RETRY_MIN, StartWhen};
-use crate::raft::event::{Event, EventKind};
+use crate::raft::event::{Event, EventKind, RecordCause};
 use crate::raft::types::{NodeId, Term, Time};
-use crate::sim::check::Violation;
+use crate::sim::check::{CheckResult, Violation};
 use crate::sim::log::{Detail, Log};
 
 #[derive(Debug, Clone)]
@@ -36,6 +40,7 @@ pub(super) struct Entries {
     highest_fence: u64,
     /// The fence of the last work that outlived its process, and when it ends.
     orphan: (u64, Time),
+    succession: Succession,
     elected: BTreeMap<Term, NodeId>,
     /// The number of leaderships under which exclusive work began.
     pub(super) exclusive: usize,
@@ -66,6 +71,8 @@ pub(super) struct Call {
     pub(super) what: &'static str,
     /// The time left of its bound. Time in which its process is stalled does not count.
     pub(super) left: Duration,
+    /// It returns only when a successor leads, for which that one's vote must be durable.
+    pub(super) awaits_successor: bool,
 }
 
 /// Keeps work, a call or a contender in the history until it is dropped.
@@ -93,6 +100,7 @@ impl History {
             leaderships: vec![Vec::new(); members],
             highest_fence: 0,
             orphan: (0, Time::ZERO),
+            succession: Succession::default(),
             elected: BTreeMap::new(),
             exclusive: 0,
             violation: None,
@@ -159,6 +167,14 @@ impl History {
         let now = self.executor.now();
         let entries = &mut *self.entries.lock();
         entries.log.event(now, event);
+        if let EventKind::RecordAppended {
+            cause: RecordCause::AddVoter | RecordCause::Remove,
+            ..
+        } = event.kind
+        {
+            entries.succession.change_voters();
+        }
+
         if let EventKind::Elected { .. } = event.kind {
             let first = entries.elected.entry(event.term).or_insert_with(|| event.who.node.clone());
             if *first != event.who.node {
@@ -240,6 +256,9 @@ impl History {
             );
             entries.report(now, "F1", text);
         }
+        if exclusive {
+            entries.check(now, |succession| succession.lead(now, at, fence));
+        }
 
         entries.next += 1;
         let number = entries.next;
@@ -290,8 +309,40 @@ impl History {
             );
             entries.report(now, "E1", text);
         }
+        entries.check(now, |succession| succession.lead(now, at, fence));
         entries.highest_fence = entries.highest_fence.max(fence);
         true
+    }
+
+    /// Records that the member has admitted a request.
+    pub(super) fn admit(&self, at: usize, fence: u64) {
+        let now = self.executor.now();
+        let entries = &mut *self.entries.lock();
+        entries.log.user_action(now, at, fence, "admits");
+        entries.check(now, |succession| succession.admit(now, at, fence));
+    }
+
+    /// Records that a handler has completed its answer before `lease_lost` returned.
+    pub(super) fn answer(&self, at: usize, fence: u64) {
+        let now = self.executor.now();
+        let entries = &mut *self.entries.lock();
+        entries.log.user_action(now, at, fence, "answers");
+        entries.check(now, |succession| succession.answer(at, fence));
+    }
+
+    /// Records a `valid_until`, in true time. No successor may begin before it.
+    pub(super) fn add_deadline(&self, holder: Holder, until: Time) {
+        self.entries.lock().succession.add_deadline(holder, until);
+    }
+
+    /// Records that the holder has ended by itself, and so needs its deadline no longer.
+    pub(super) fn release(&self, holder: Holder) {
+        self.entries.lock().succession.release(holder);
+    }
+
+    /// The same for all code of a process.
+    pub(super) fn release_member(&self, at: usize) {
+        self.entries.lock().succession.release_member(at);
     }
 
     /// Counts a user task that waits for leadership or holds it, until the entry is dropped.
@@ -306,7 +357,7 @@ impl History {
         let entries = &mut *self.entries.lock();
         entries.next += 1;
         let number = entries.next;
-        entries.calls.insert(number, Call { at, what, left: bound });
+        entries.calls.insert(number, Call { at, what, left: bound, awaits_successor: false });
         // In place of a fence, the log has 0 for the start of a call and 1 for its end.
         entries.log.user_action(now, at, 0, what);
         Entry { history: self.clone(), what: Kind::Call(number) }
@@ -314,12 +365,27 @@ impl History {
 }
 
 impl Entries {
+    fn check(&mut self, time: Time, check: impl FnOnce(&mut Succession) -> CheckResult) {
+        if let Err((property, text)) = check(&mut self.succession) {
+            self.report(time, property, text);
+        }
+    }
+
     fn report(&mut self, time: Time, property: &'static str, text: String) {
         self.violation.get_or_insert(Violation { property, time, text });
     }
 }
 
 impl Entry {
+    /// Marks the call as one that returns only when a successor leads.
+    pub(super) fn awaits_successor(&self) {
+        if let Kind::Call(number) = self.what
+            && let Some(call) = self.history.entries.lock().calls.get_mut(&number)
+        {
+            call.awaits_successor = true;
+        }
+    }
+
     /// Sets whether the work can act, or only waits for the library.
     pub(super) fn acts(&self, acts: bool) {
         if let Kind::Work(number) = self.what

@@ -63,6 +63,11 @@ impl Machine {
         self.executor.stall_status(&self.threads.lock(), self.user)
     }
 
+    /// The true time at which this host's clock shows `reading`.
+    pub(super) fn true_time(&self, reading: Time) -> Time {
+        self.clock.when(reading)
+    }
+
     pub(super) fn kill(&self) {
         for lane in self.lanes() {
             self.executor.end(lane);

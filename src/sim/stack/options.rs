@@ -35,11 +35,13 @@ pub(super) enum WorkKind {
     Leaves,
     /// Stops making progress after a while, and ignores its cancellation.
     Hangs,
+    /// Serves `Requests`, beside a continuous job.
+    Serves,
 }
 
 impl WorkKind {
     /// The kinds that `Usage::draw` picks evenly. It relies on the first four running until they
-    /// are cancelled. `Leaves` and `Hangs` are chosen separately.
+    /// are cancelled. `Leaves`, `Hangs` and `Serves` are chosen separately.
     const ALL: &[WorkKind] = &[
         WorkKind::Watches,
         WorkKind::Asks,
@@ -69,6 +71,7 @@ impl WorkKind {
                 | WorkKind::Ignores
                 | WorkKind::Children
                 | WorkKind::Verifies
+                | WorkKind::Serves
         )
     }
 }
@@ -205,8 +208,9 @@ impl Options {
         }
     }
 
-    /// Derives the options from the seed: mostly `mixed`, and sometimes only timing changes or
-    /// broken work. Each named `Rng::stream` is independent, so one choice does not shift another.
+    /// Derives the options from the seed: mostly `mixed`, and sometimes only timing changes,
+    /// broken work or requests. Each named `Rng::stream` is independent, so one choice does not shift
+    /// another.
     pub(super) fn draw(seed: u64, environment: Option<&Environment>) -> Options {
         if environment.is_none() && Rng::stream(seed, "changes timing").chance(0.05) {
             let steady = Options::steady(Duration::from_millis(1), Duration::ZERO);
@@ -218,12 +222,26 @@ impl Options {
         if rng.chance(0.1) {
             return options.with_broken_work(&mut rng);
         }
+
+        let mut rng = Rng::stream(seed, "serves");
+        let options = if rng.chance(0.2) { options.with_requests(&mut rng) } else { options };
         options.with_witnesses(environment.map_or(&[], |it| &it.witnesses))
     }
 
     pub(super) fn with_witnesses(mut self, witnesses: &[usize]) -> Options {
         for witness in witnesses {
             self.usage[*witness] = Usage::WITNESS;
+        }
+        self
+    }
+
+    /// All members serve requests. In half of these runs, commands cause frequent handovers.
+    fn with_requests(mut self, rng: &mut Rng) -> Options {
+        let hands_over = rng.chance(0.5);
+        for usage in &mut self.usage {
+            usage.work = Some(WorkKind::Serves);
+            usage.campaigns = false;
+            usage.sends_commands |= hands_over;
         }
         self
     }
@@ -310,6 +328,10 @@ impl Options {
             on_current_runtime: drawn.on_current_runtime,
             ..Options::steady(Duration::ZERO, Duration::ZERO)
         }
+    }
+
+    pub(super) fn serves_requests(&self) -> bool {
+        self.usage.iter().any(|usage| usage.work == Some(WorkKind::Serves))
     }
 
     /// Whether only injected faults can change the leader.

@@ -3,6 +3,8 @@
 //!
 //! `Usage` and `WorkKind` in `options.rs` choose and describe a user's behavior.
 
+mod requests;
+
 use std::future::poll_fn;
 use std::pin::pin;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -12,7 +14,7 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 
 use super::executor::{DRIVER, Executor, panic_quietly};
-use super::history::History;
+use super::history::{History, Holder};
 use super::machine::Machine;
 use super::options::{Usage, WorkKind};
 use super::transport::Responders;
@@ -23,7 +25,7 @@ use crate::member::elector::{
 };
 use crate::raft::event::Change;
 use crate::raft::node::MembershipRefused;
-use crate::raft::types::{GroupId, NodeId};
+use crate::raft::types::{GroupId, NodeId, Time};
 use crate::sim::rng::Rng;
 
 #[derive(Debug, Clone)]
@@ -79,7 +81,36 @@ impl Process {
     /// Drops its electors, and the leaderships that it has kept.
     pub(super) fn release(&self) {
         self.kept.lock().clear();
-        self.groups().for_each(|process| *process.elector.lock() = None);
+        for process in self.groups() {
+            *process.elector.lock() = None;
+            process.history.release_member(self.at);
+        }
+    }
+
+    /// Acts if `lead` is valid, and returns whether it is. An exclusive action has a deadline.
+    fn act(&self, lead: &Leadership) -> bool {
+        let is_valid = self.history.act(self.at, lead);
+        if is_valid && lead.is_exclusive() {
+            self.read_deadline(self.holder(lead), lead);
+        }
+        is_valid
+    }
+
+    /// Returns `valid_until`, and records it.
+    fn read_deadline(&self, holder: Holder, lead: &Leadership) -> Time {
+        let deadline = lead.valid_until();
+        self.history.add_deadline(holder, self.machine.true_time(deadline));
+        deadline
+    }
+
+    /// The work under `lead`.
+    fn holder(&self, lead: &Leadership) -> Holder {
+        Holder { at: self.at, fence: lead.fence().get(), request: None }
+    }
+
+    /// Whether the proclaimed value is the application's, and not the table of its jobs.
+    fn may_proclaim(&self) -> bool {
+        self.usage.work != Some(WorkKind::Serves)
     }
 
     /// Makes a library call that must return within `bound`. `None` if it was cancelled at random.
@@ -91,6 +122,13 @@ impl Process {
     ) -> Option<T> {
         let _call = self.history.call(self.at, what, bound);
         self.or_cancel(call).await
+    }
+
+    /// Like `call`, for a transfer that is awaited until the successor leads.
+    async fn transfer(&self, what: &'static str, transfer: impl Future) {
+        let call = self.history.call(self.at, what, self.drain_limit + self.timeout * 8);
+        call.awaits_successor();
+        self.or_cancel(transfer).await;
     }
 
     fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
@@ -137,8 +175,10 @@ impl Process {
     }
 
     fn spawn_users(&self) {
-        if self.usage.work.is_some() {
-            self.spawn(self.clone().contend());
+        match self.usage.work {
+            Some(WorkKind::Serves) => self.serve_requests(),
+            Some(kind) => self.spawn(self.clone().contend(move |own, lead| own.work(kind, lead))),
+            None => {}
         }
         if self.usage.campaigns {
             self.spawn(self.clone().campaign());
@@ -157,7 +197,9 @@ impl Process {
     /// Proclaims a value in a task of its own, so that calls overlap.
     pub(super) fn spawn_checkpoint(&self) {
         let Some(elector) = self.elector() else { return };
-        self.spawn(async move { drop(elector.proclaim(vec![8; 10]).await) });
+        if self.may_proclaim() {
+            self.spawn(async move { drop(elector.proclaim(vec![8; 10]).await) });
+        }
     }
 
     /// Reads the elector's streams, which must end when the member stops.
@@ -174,14 +216,20 @@ impl Process {
     }
 
     /// Runs the work under `while_leader`, repeatedly if `usage.again` is set.
-    async fn contend(self) {
-        let Some(kind) = self.usage.work else { return };
+    async fn contend<F>(self, work: impl Fn(Process, Leadership) -> F + Send + Sync)
+    where
+        F: Future<Output = Result<(), BoxError>> + Send,
+    {
         loop {
             let Some(elector) = self.elector() else { return };
             let result = {
                 let _contends = self.history.contend(self.at);
-                self.or_cancel(elector.while_leader(|lead| self.clone().work(kind, lead))).await
+                self.or_cancel(elector.while_leader(|lead| work(self.clone(), lead))).await
             };
+            if result.is_none() {
+                // The application has itself dropped the work, which ends the leadership at once.
+                self.history.release_member(self.at);
+            }
             if matches!(result, Some(Err(LeadError::Stopped))) || !self.usage.again {
                 return;
             }
@@ -192,11 +240,19 @@ impl Process {
     /// The work of one leadership. The history counts it as running until it ends or is dropped.
     async fn work(self, kind: WorkKind, lead: Leadership) -> Result<(), BoxError> {
         let _runs = self.history.begin(self.at, self.machine.user, &lead);
+        let result = self.behave(kind, lead.clone()).await;
+
+        self.history.release(self.holder(&lead));
+        result
+    }
+
+    async fn behave(&self, kind: WorkKind, lead: Leadership) -> Result<(), BoxError> {
         let token = lead.token();
         match kind {
+            WorkKind::Serves => unreachable!("the scheduler is its work"),
             WorkKind::Watches | WorkKind::Asks => {
                 while !token.is_cancelled() {
-                    self.history.act(self.at, &lead);
+                    self.act(&lead);
                     let pace = if kind == WorkKind::Asks {
                         self.timeout / 100
                     } else {
@@ -231,6 +287,7 @@ impl Process {
             WorkKind::Panics => {
                 self.act_for(&lead, 6).await;
                 self.history.record_failure(self.at);
+                self.history.release(self.holder(&lead));
                 panic_quietly();
             }
             WorkKind::Blocks => loop {
@@ -253,7 +310,7 @@ impl Process {
                         Some(Err(_))
                     )
                 {
-                    self.history.act(self.at, &lead);
+                    self.act(&lead);
                     self.sleep(self.random_duration(1)).await;
                 }
             }
@@ -265,7 +322,7 @@ impl Process {
     async fn act_for(&self, lead: &Leadership, most: u32) {
         let end = self.machine.now() + self.random_duration(most);
         while self.machine.now() < end {
-            self.history.act(self.at, lead);
+            self.act(lead);
             self.sleep(self.random_duration(1) / 2).await;
         }
     }
@@ -277,7 +334,7 @@ impl Process {
             let (done, child) = oneshot::channel();
             let (own, lead) = (self.clone(), lead.clone());
             self.spawn(async move {
-                while own.history.act(own.at, &lead) {
+                while own.act(&lead) {
                     own.sleep(own.random_duration(1)).await;
                 }
                 let _ = done.send(());
@@ -322,17 +379,17 @@ impl Process {
                         // Losing the leadership does not end this wait, so it counts as not acting.
                         runs.acts(false);
                         self.sleep(self.random_duration(4)).await;
-                        let bound = self.drain_limit + self.timeout * 8;
-                        self.call("lead transfer", bound, lead.transfer_to(None)).await;
+                        self.transfer("lead transfer", lead.transfer_to(None)).await;
                         runs.acts(true);
                     }
-                    while self.history.act(self.at, &lead) && self.machine.now() < until {
+                    while self.act(&lead) && self.machine.now() < until {
                         tokio::select! {
                             biased;
                             _ = lead.lost() => break,
                             () = self.sleep(self.random_duration(1)) => {}
                         }
                     }
+                    self.history.release(self.holder(&lead));
                 }
             }
             drop(contends);
@@ -352,9 +409,11 @@ impl Process {
                 1 => {
                     let member = self.members[self.pick(self.members.len())].clone();
                     let to = self.chance(0.5).then_some(member);
-                    self.call("transfer_to", bound, elector.transfer_to(to)).await;
+                    self.transfer("transfer_to", elector.transfer_to(to)).await;
                 }
-                2 => drop(self.call("proclaim", bound, elector.proclaim(vec![7; 10])).await),
+                2 if self.may_proclaim() => {
+                    self.call("proclaim", bound, elector.proclaim(vec![7; 10])).await;
+                }
                 3 => drop(self.call("collective_state", bound, elector.collective_state()).await),
                 4 => {
                     let kept = self.kept.lock().last().cloned();

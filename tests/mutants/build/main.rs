@@ -40,6 +40,7 @@ fn main() -> io::Result<()> {
 
     // A test of the sources reads it.
     fs::copy(here.join("../../Cargo.toml"), out.join("Cargo.toml"))?;
+    copy_job_tables(&here, &out)?;
     let copy = out.join("src");
     if copy.exists() {
         fs::remove_dir_all(&copy)?;
@@ -52,6 +53,20 @@ fn main() -> io::Result<()> {
         let text =
             if is_root { text.replace("//!", "//").replace("\n#![", "\n// #![") } else { text };
         fs::write(path, text)?;
+    }
+    Ok(())
+}
+
+/// Copies the stored job tables that the unit tests include, since clippy compiles those tests.
+fn copy_job_tables(here: &Path, out: &Path) -> io::Result<()> {
+    for entry in fs::read_dir(here.join("../storage/formats"))? {
+        let entry = entry?;
+        let table = entry.path().join("table.json");
+        if table.exists() {
+            let folder = out.join("tests/storage/formats").join(entry.file_name());
+            fs::create_dir_all(&folder)?;
+            fs::copy(table, folder.join("table.json"))?;
+        }
     }
     Ok(())
 }

@@ -34,36 +34,34 @@ impl Mutant {
         Mutant::NoResignation,
         Mutant::NoSuccession,
     ];
-
-    const fn bit(self) -> u128 {
-        1 << self as u32
-    }
 }
 
 thread_local! {
-    /// A bit for each fault.
-    static ON: Cell<u128> = Cell::new(chosen());
+    /// A switch for each fault.
+    static ON: [Cell<bool>; Mutant::ALL.len()] = {
+        let chosen = chosen();
+        std::array::from_fn(|at| Cell::new(chosen.contains(&Mutant::ALL[at])))
+    };
 }
 
 /// Enables exactly these faults on the current thread.
 pub fn switch(mutants: &[Mutant]) {
-    let bits = mutants.iter().fold(0, |bits, mutant| bits | mutant.bit());
-    ON.with(|on| on.set(bits));
+    for mutant in Mutant::ALL {
+        ON.with(|on| on[*mutant as usize].set(mutants.contains(mutant)));
+    }
 }
 
 /// Whether this fault is enabled on the current thread.
 pub(crate) fn on(mutant: Mutant) -> bool {
-    ON.with(|on| on.get() & mutant.bit() != 0)
+    ON.with(|on| on[mutant as usize].get())
 }
 
 /// The faults that `HUSTINGS_MUTANT` names, so that every test program can be run with them.
-fn chosen() -> u128 {
+fn chosen() -> Vec<Mutant> {
     let names = std::env::var("HUSTINGS_MUTANT").unwrap_or_default();
-    let bit = |name: &str| {
+    let find = |name: &str| {
         let mutant = Mutant::ALL.iter().find(|mutant| format!("{mutant:?}") == name);
-        mutant
-            .unwrap_or_else(|| panic!("HUSTINGS_MUTANT={name} is none of {:?}", Mutant::ALL))
-            .bit()
+        *mutant.unwrap_or_else(|| panic!("HUSTINGS_MUTANT={name} is none of {:?}", Mutant::ALL))
     };
-    names.split(',').filter(|name| !name.is_empty()).fold(0, |bits, name| bits | bit(name))
+    names.split(',').filter(|name| !name.is_empty()).map(find).collect()
 }

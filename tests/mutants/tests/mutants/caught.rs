@@ -26,6 +26,8 @@ enum Net {
     Swarm(Bias, u64),
     /// The same with the shipped defaults, between distant members.
     Shipped(u64),
+    /// As `Shipped`, and with mistakes and their undoing.
+    Mistakes(u64),
     /// Simulations of complete electors, with up to this many seeds.
     Stack(u64),
     Test(&'static str),
@@ -80,15 +82,27 @@ macro_rules! seeds {
 
 /// The first seed that runs the shipped defaults.
 const SHIPPED: u64 = 10_000_000_000;
+/// The first seed with mistakes and their undoing.
+const MISTAKES: u64 = 50_000_000_000;
+
+impl Net {
+    fn shipped_seeds(&self) -> Range<u64> {
+        match *self {
+            Net::Shipped(seeds) => SHIPPED..SHIPPED + seeds,
+            Net::Mistakes(seeds) => MISTAKES..MISTAKES + seeds,
+            _ => unreachable!("only these two run the shipped defaults"),
+        }
+    }
+}
 
 macro_rules! shipped {
-    ($($name:ident: $mutant:ident, $seeds:literal, [$($property:literal),+];)*) => {
+    ($($name:ident: $mutant:ident, $net:ident, $seeds:literal, [$($property:literal),+];)*) => {
         mod by_shipped_defaults {
             use super::*;
             $(
                 #[test]
                 fn $name() {
-                    let found = caught(Mutant::$mutant, Bias::None, SHIPPED..SHIPPED + $seeds);
+                    let found = caught(Mutant::$mutant, Bias::None, Net::$net($seeds).shipped_seeds());
                     let Some((seed, property)) = found else { panic!("not caught by {} seeds", $seeds) };
                     assert!([$($property),+].contains(&property), "seed {seed} caught it as {property}");
                 }
@@ -97,7 +111,7 @@ macro_rules! shipped {
 
         const BY_SHIPPED: &[Notice] = &[$(Notice {
             mutant: Mutant::$mutant,
-            net: Net::Shipped($seeds),
+            net: Net::$net($seeds),
             properties: &[$($property),+],
         },)*];
     };
@@ -181,8 +195,10 @@ seeds! {
     a_replaced_disk_that_is_counted: ReplacedDiskCounted, Disks, 100, ["D2", "L5", "S7", "S10", "V1"];
     a_naming_that_is_forgotten: NamingVolatile, Disks, 50, ["V1", "V11", "D2"];
     a_new_disk_with_a_small_promise: SmallPromiseMax, Disks, 50, ["D2"];
+    a_disk_that_is_never_admitted: DiskNeverAdmitted, Disks, 50, ["D2"];
     // Promises (a follower's lease grants) and leases
     no_quarantine: NoQuarantine, Promises, 50, ["E3", "E2"];
+    a_first_lease_that_does_not_wait: FirstLeaseNotDelayed, None, 20, ["E2"];
     a_new_leader_that_forgets_an_old_promise: NewLeaderForgetsOldPromise, Promises, 200, ["E1", "E2"];
     a_promise_dropped_with_its_term: PromiseDroppedOnHigherTerm, Promises, 50, ["E2"];
     an_early_grant_without_its_remainder: EarlyGrantWithoutRemainder, Promises, 50, ["E2"];
@@ -216,6 +232,7 @@ seeds! {
     a_record_of_a_stranger_taken: ForeignRecordAccepted, None, 100, ["S13", "L1"];
     a_token_that_does_not_increase: TokenNotIncreased, Promises, 50, ["F1", "V1"];
     hearsay_that_refreshes_itself: HearsayRefreshes, Promises, 200, ["V6"];
+    a_working_leader_that_yields: WorkingLeaderYields, Promises, 20, ["V2"];
     // Records
     a_commit_of_an_older_terms_record: OlderTermCommitted, None, 20, ["L4", "L6", "E8"];
     no_no_op: NoNoOp, None, 20, ["E8"];
@@ -223,17 +240,19 @@ seeds! {
     a_record_adopted_without_its_term: AdoptWithoutTerm, None, 100, ["S8", "A1"];
 }
 
-// Faults of the driver, the elector and the transport. The rows are as above, without a bias.
+// Faults that need the shipped defaults. The rows are as above, with a `Net` in place of the bias.
 shipped! {
-    a_split_vote_without_an_order: SplitVoteUnordered, 200, ["V1", "V15"];
-    a_distance_that_is_ignored: DistanceIgnored, 24, ["V1", "V6", "V15"];
+    a_split_vote_without_an_order: SplitVoteUnordered, Shipped, 200, ["V1", "V15"];
+    a_distance_that_is_ignored: DistanceIgnored, Shipped, 24, ["V1", "V6", "V15"];
+    a_grant_beyond_the_stored_length: GrantBeyondStored, Mistakes, 100, ["E3"];
 }
 
+// Faults of the driver, the elector and the transport. The rows are as above, without a bias.
 stack! {
     a_loss_that_is_not_told: LossNotTold, 300, ["F2", "bounded"];
     work_that_never_expires: WorkNeverExpires, 300, ["E1", "E11"];
     expired_work_that_goes_on: ExpiredWorkGoesOn, 300, ["E1", "E11", "E12"];
-    a_lease_whose_end_is_overstated: LeaseEndOverstated, 300, ["E1"];
+    a_lease_whose_end_is_overstated: LeaseEndOverstated, 300, ["E1", "E15"];
     a_lease_that_a_restart_forgets: OwnLeaseNotStored, 1000, ["E1"];
     a_drain_limit_that_is_ignored: DrainLimitIgnored, 300, ["E11"];
     an_end_of_work_that_is_not_told: WorkEndNotTold, 300, ["E12"];
@@ -247,6 +266,10 @@ stack! {
     a_condition_that_never_ends: ConditionNeverEnds, 300, ["conditions"];
     a_follower_that_does_not_say_whom_it_follows: LeaderNotShown, 300, ["V6", "conditions"];
     an_offer_that_is_not_taken_back: OfferNotTakenBack, 300, ["E12"];
+    a_gate_that_ignores_the_lease: GateIgnoresLease, 300, ["E14"];
+    a_deadline_beyond_the_cut_off: DeadlineBeyondCutOff, 300, ["E15"];
+    a_loss_that_awaits_the_watchdog: LossAwaitsWatchdog, 300, ["E16"];
+    requests_that_stop_first: RequestsStopFirst, 300, ["V18"];
 }
 
 // Each row has a test name, the fault, and a test that must pass without the fault and fail with
@@ -327,7 +350,6 @@ fn blocked_observers_cost_no_lease() {
 /// Simulates mistakes and their undoing with the shipped defaults, in the core and the full stack.
 #[test]
 fn corrected_mistakes_heal() {
-    const MISTAKES: u64 = 50_000_000_000;
     for seed in MISTAKES..MISTAKES + 4 {
         let core = swarm::run(seed, Bias::None, Detail::Hash);
         for report in [core, stack::operate(seed, Detail::Hash).0] {
@@ -339,7 +361,6 @@ fn corrected_mistakes_heal() {
 /// V17 while the leader proclaims without pause, which needs a seed with distant members.
 #[test]
 fn busy_leaders_admit_disks() {
-    const MISTAKES: u64 = 50_000_000_000;
     for seed in MISTAKES..MISTAKES + 24 {
         let report = swarm::run(seed, Bias::None, Detail::Hash);
         assert!(report.violation.is_none(), "{report}");
@@ -388,6 +409,7 @@ fn the_table_lists_the_test_of_each_fault() {
                 format!("swarm with {}, {seeds} seeds: ", format!("{bias:?}").to_lowercase())
             }
             Net::Shipped(seeds) => format!("swarm with the shipped defaults, {seeds} seeds: "),
+            Net::Mistakes(seeds) => format!("swarm with mistakes, {seeds} seeds: "),
             Net::Stack(seeds) => format!("stack, {seeds} seeds: "),
             Net::Test(test) => format!("`{test}`"),
         };
