@@ -6,10 +6,12 @@
 //!
 //! | part | job |
 //! |---|---|
-//! | the loop: `run`, `step`, `group`, `io` | steps each group's core and executes its output |
+//! | `run`, `io` | the loop, which passes each event to its group |
+//! | `step` | the handlers, which change a `group` or step its core, and execute the output |
+//! | `settle` | after each handler: the policies in one order, the diagnosis and the next deadline |
 //! | `peers` | the peer table, which only the loop writes |
 //! | `waiter` | the API calls that wait for an outcome in the core |
-//! | `policy` | returns inputs for the core |
+//! | `policy` | the state and the choices that handlers and policies share |
 //! | `monitor` | derives readiness, conditions, status and telemetry |
 //!
 //! After each step the loop publishes the lease, starts the write, queues the events for the
@@ -38,6 +40,7 @@ mod peers;
 mod policy;
 mod run;
 mod run_gate;
+mod settle;
 mod step;
 mod stop_reason;
 #[cfg(test)]

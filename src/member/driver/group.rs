@@ -1,8 +1,8 @@
 //! One election group: its core, its published state, and the API calls that wait for it.
 //!
-//! `Group` holds the state, and the loop in `step.rs` acts on it: it calls `publish` after a step
-//! of the core, and sleeps until `deadline`. Labels such as E5 name rules in `src/properties.md`.
+//! `Group` holds the state, and `step.rs` and `settle.rs` act on it. Labels such as E5 name rules in `src/properties.md`.
 
+mod handover;
 mod outcomes;
 mod stall;
 mod work;
@@ -65,7 +65,7 @@ struct Work {
     overrun_checked: bool,
 }
 
-/// The results of the last full step, while only heartbeats have followed: see `step/steady.rs`.
+/// The results of the last full step, while only heartbeats have followed: see `settle/steady.rs`.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Steady {
     /// When a full step is due again: at `policy_deadline`, or at the next check of the jobs.
@@ -133,16 +133,18 @@ pub(super) struct Group {
     /// The lease of the current leadership, shared with its guards.
     lease: Option<Arc<LeaseCell>>,
     work: Option<Work>,
+    /// A guard that has come back, because its call was cancelled before it accepted the guard.
+    pub(super) returned_guard: Option<Arc<Guard>>,
     pub(super) running_work: Arc<RunningWork>,
     clock: Clock,
     /// A shutdown has begun.
     pub(super) is_leaving: bool,
     pub(super) shutdown_deadline: Time,
     /// A shutdown waits until then for the admission of a disk.
-    admission_wait_until: Option<Time>,
+    pub(super) admission_wait_until: Option<Time>,
     /// The API calls that wait for leadership, or for the outcome of a command.
     waiters: Vec<Waiter>,
-    willingness: WillingnessTracker,
+    pub(super) willingness: WillingnessTracker,
 }
 
 /// The values that the core last got for the controls that each heartbeat checks.
@@ -151,6 +153,8 @@ pub(super) struct Switches {
     pub(super) is_work_idle: bool,
     pub(super) defers_stall: bool,
     pub(super) avoids_succession: bool,
+    /// The core has got a control outside a step, and has yet to act on it.
+    pub(super) awaits_tick: bool,
 }
 
 impl Group {
@@ -217,6 +221,7 @@ impl Group {
             published_members: None,
             lease: None,
             work: None,
+            returned_guard: None,
             running_work,
             options,
             clock,
@@ -296,21 +301,13 @@ impl Group {
         }
     }
 
-    /// When the group next needs the loop.
-    pub(super) fn deadline(&self, now: Time) -> Time {
-        self.heartbeat_deadline().min(self.policy_deadline(now))
-    }
-
-    /// The first of the deadlines that no heartbeat moves.
-    pub(super) fn policy_deadline(&self, now: Time) -> Time {
+    /// The first deadline of the shutdown and the diagnosis. No heartbeat moves it.
+    pub(super) fn fixed_deadline(&self, now: Time) -> Time {
         self.shutdown_deadline
             .min(self.diagnosis.next_at(&self.node, &self.peers))
-            .min(self.admission_wait_until.unwrap_or(Time::NEVER))
-            .min(self.willingness.due())
-            .min(self.maintenance.drained_until.unwrap_or(Time::NEVER))
             .min(self.survey.as_deref().map_or(Time::NEVER, Survey::ask_at))
             .min(self.diagnosis.reports.alive_at())
-            .min(self.work_due(now))
+            .min(self.lifecycle.application.changes_at(now))
     }
 
     /// The first of the deadlines that heartbeats postpone.
@@ -326,7 +323,7 @@ impl Group {
     }
 
     /// Whether no API call, transfer or shutdown waits for something that a heartbeat may bring.
-    /// Only then may heartbeats take the short step in `step/steady.rs`.
+    /// Only then may heartbeats take the short step in `settle/steady.rs`.
     pub(super) fn is_at_rest(&self) -> bool {
         if self.is_leaving
             || self.maintenance.requested.is_some()
@@ -522,8 +519,14 @@ impl Group {
         departed
     }
 
-    /// Steps the core with an input that has no output.
+    /// Sets a value in the core, which `settle` then lets the core act on.
     pub(super) fn control(&mut self, now: Time, control: Control) {
+        self.control_before_step(now, control);
+        self.switches.awaits_tick = true;
+    }
+
+    /// Sets a value in the core that only the coming step needs.
+    pub(super) fn control_before_step(&mut self, now: Time, control: Control) {
         self.node.step(now, Input::Control(control), &mut Output::default());
     }
 

@@ -1,5 +1,5 @@
-//! Decisions that the driver adds to those of the Raft core. A policy sends nothing and does not
-//! step the core: it returns an input or a choice, and the event loop applies it.
+//! The state and the choices behind the decisions that the driver adds to those of the Raft core.
+//! Nothing here sends or steps: the handlers in `step/` and the policies in `settle/` ask.
 
 pub(super) mod addresses;
 pub(super) mod advertisement;

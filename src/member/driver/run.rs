@@ -1,7 +1,8 @@
 //! The driver's event loop for all groups: receive, step, serve deadlines, wait.
 //!
-//! A steady group handles heartbeats on a fast path (`step/steady.rs`); `steady = None` makes its
-//! next step a full one. `receive_any` and `drive_any_deadline` choose between the two.
+//! Each event goes to a handler in `step/` through `with_group`, which then settles the group.
+//! Only what may be a heartbeat goes through `with_policies`, for the fast path in
+//! `settle/steady.rs`.
 
 mod bootstrap;
 mod startup;
@@ -21,6 +22,7 @@ use super::io::{Io, OpenRequest};
 use super::mailbox::{Mail, Mailbox, Quota};
 use super::peers::is_member;
 use super::policy::reconnect::Reconnect;
+use super::settle::Policies;
 use super::step::{GroupMut, HasLeft};
 use super::{Setup, Started, StopGuard};
 use crate::host::clock::{Clock, Timer};
@@ -72,6 +74,8 @@ struct Driver {
     io: Io,
     /// `None` once a group has stopped.
     groups: Vec<Option<Group>>,
+    /// By group.
+    policies: Vec<Policies>,
     /// By group: see [`Handle::ended`](super::Handle::ended).
     ended: Vec<CancellationToken>,
     by_name: HashMap<GroupId, usize>,
@@ -164,7 +168,9 @@ impl Driver {
 
     fn dispatch(&mut self, mail: Mail) {
         match mail {
-            Mail::Input(at, input) => self.with_steady_group(at, |group| group.receive_any(input)),
+            Mail::Input(at, input) => {
+                self.with_policies(at, |policies, group| policies.receive(group, input))
+            }
             Mail::Command(at, command) => {
                 // If the group has stopped, the caller learns it from the dropped channel.
                 self.with_group(at, |group| group.receive_command(command));
@@ -232,7 +238,10 @@ impl Driver {
         if saved.is_ok() && self.is_drained.swap(drained, Ordering::Relaxed) != drained {
             self.log_drained(drained);
             for at in 0..self.groups.len() {
-                self.with_group(at, |group| group.change_drained(drained));
+                self.with_group(at, |group| {
+                    group.change_drained(drained);
+                    Ok(())
+                });
             }
         }
         caller.answer(saved);
@@ -286,7 +295,7 @@ impl Driver {
 
     fn receive_request(&mut self, at: usize, inbound: InboundRequest) {
         let InboundRequest { request, context, peer, reply } = inbound;
-        self.with_steady_group(at, |group| {
+        self.with_policies(at, |policies, group| {
             // A member may stop before it hears of its removal. That must not raise `unknown_node`.
             if request.asks_to_leave() && !is_member(&group.group.node, &request.from.node) {
                 return Ok(());
@@ -305,7 +314,7 @@ impl Driver {
             let is_traced = context.is_valid();
             let open = OpenRequest { group: group_index, reply, is_traced };
             let call = group.io.open_request(open);
-            group.receive_any(Input::Request { call, request, context, peer })
+            policies.receive(group, Input::Request { call, request, context, peer })
         });
     }
 
@@ -314,28 +323,27 @@ impl Driver {
         self.groups.get(at)?.as_ref()
     }
 
-    /// Runs `action` on a group unless it has stopped, and ends its steady state first.
+    /// Runs a handler on a group unless it has stopped, and then settles the group.
     /// `Err(HasLeft)` means that the group has stopped for good, and removes it.
     fn with_group(
         &mut self,
         at: usize,
-        action: impl FnOnce(&mut GroupMut<'_>) -> Result<(), HasLeft>,
+        handler: impl FnOnce(&mut GroupMut<'_>) -> Result<(), HasLeft>,
     ) {
-        self.with_steady_group(at, |group| {
-            group.group.steady = None;
-            action(group)
-        });
+        self.with_policies(at, |policies, group| policies.handle(group, handler));
     }
 
-    /// Like [`Driver::with_group`], for an action that itself ends the steady state if it must.
-    fn with_steady_group(
+    /// Like [`Driver::with_group`], for an action that lets the policies choose the kind of step.
+    fn with_policies(
         &mut self,
         at: usize,
-        action: impl FnOnce(&mut GroupMut<'_>) -> Result<(), HasLeft>,
+        action: impl FnOnce(&mut Policies, &mut GroupMut<'_>) -> Result<(), HasLeft>,
     ) {
         let Some(slot) = self.groups.get_mut(at) else { return };
         let Some(group) = slot else { return };
-        if let Err(HasLeft) = action(&mut GroupMut { group, io: &mut self.io }) {
+        if let Err(HasLeft) =
+            action(&mut self.policies[at], &mut GroupMut { group, io: &mut self.io })
+        {
             self.by_name.remove(&group.id);
             self.io.inbox.admission().remove_group(&group.id);
             self.io.remove(at);
@@ -415,7 +423,7 @@ impl Driver {
         while !self.io.calls.is_saturated()
             && let Some(at) = self.io.deadlines.dequeue()
         {
-            self.with_group(at, |group| group.drive_deadline());
+            self.with_group(at, |group| group.serve_deadline());
         }
 
         let now = self.io.clock.now();
@@ -426,8 +434,8 @@ impl Driver {
         // The earliest next heartbeat of the groups that send one now.
         let mut next_round = Time::NEVER;
         for at in due.drain(..) {
-            self.with_steady_group(at, |group| {
-                group.drive_any_deadline()?;
+            self.with_policies(at, |policies, group| {
+                policies.serve_deadline(group)?;
                 if group.group.node.heartbeats_sent_at() >= Some(now) {
                     next_round = next_round.min(now + group.group.node.timing().heartbeat);
                 }
@@ -445,11 +453,11 @@ impl Driver {
     /// writes and wake-ups. A new leader adopts the others' schedule, and never advances it.
     fn align_heartbeats(&mut self, next_round: Time) {
         for at in 0..self.groups.len() {
-            self.with_steady_group(at, |group| {
+            self.with_policies(at, |policies, group| {
                 let node = &group.group.node;
                 let due = node.heartbeats_sent_at().map(|sent| sent + node.timing().heartbeat);
                 if due.is_some_and(|due| due < next_round) {
-                    group.receive_any(Input::Heartbeat)?;
+                    policies.receive(group, Input::Heartbeat)?;
                 }
                 Ok(())
             });

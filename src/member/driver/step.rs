@@ -1,12 +1,13 @@
-//! One step of a group: passes an input to the core, and executes its output.
+//! One step of a group: passes an input to the core, and executes its output. The files below are
+//! the handlers of the group's events. Each is followed by `settle.rs`.
 
 mod commands;
 mod controls;
-mod drive;
-mod maintenance;
+mod deadline;
+mod drain;
 mod membership;
+mod probes;
 mod record;
-mod steady;
 mod stuck;
 mod transfer;
 mod work;
@@ -36,7 +37,7 @@ pub(super) struct GroupMut<'a> {
 pub(super) struct HasLeft;
 
 impl GroupMut<'_> {
-    /// Steps the core, applies the policies, and starts the work if it may start now.
+    /// Handles an input from a peer, the transport or the disk.
     pub(super) fn receive(&mut self, input: Input) -> Result<(), HasLeft> {
         // A drained member or a witness that is asked for a vote probes its leader, which learns
         // from this that the candidate is cut off from it.
@@ -44,20 +45,17 @@ impl GroupMut<'_> {
             self.probe(&leader);
         }
 
-        self.step(input)?;
-        self.change_pace()?;
-        self.drive_maintenance()?;
-        self.drive_work()
+        self.step(input)
     }
 
-    /// Steps the core and executes its output, without the policies that `receive` applies.
-    fn step(&mut self, input: Input) -> Result<(), HasLeft> {
+    /// Steps the core and executes its output.
+    pub(super) fn step(&mut self, input: Input) -> Result<(), HasLeft> {
         self.revoke_lapsed()?;
         self.step_once(input)
     }
 
     /// Tells the core if the work has already seen its lease end, which ends the leadership.
-    fn revoke_lapsed(&mut self) -> Result<(), HasLeft> {
+    pub(super) fn revoke_lapsed(&mut self) -> Result<(), HasLeft> {
         if let Some(cause) = self.group.lapsed() {
             // E11: revoke first, or an acknowledgement would renew a lease that the work saw end.
             let has_failed = self.group.lifecycle.has_failed_in(self.group.node.term());
@@ -71,23 +69,13 @@ impl GroupMut<'_> {
         Ok(())
     }
 
-    /// Lets the policy for adaptive heartbeats change the interval.
-    fn change_pace(&mut self) -> Result<(), HasLeft> {
-        let Group { pace, node, .. } = &mut *self.group;
-        let Some(pace) = pace else { return Ok(()) };
-        match pace.change(self.io.clock.now(), node) {
-            Some(input) => self.step_once(input),
-            None => Ok(()),
-        }
-    }
-
     fn step_once(&mut self, input: Input) -> Result<(), HasLeft> {
         let now = self.step_core(input);
         self.process_output(now)
     }
 
     /// Returns the time of the step. The caller must process the output.
-    fn step_core(&mut self, input: Input) -> Time {
+    pub(super) fn step_core(&mut self, input: Input) -> Time {
         // Read once, after the input was taken and before any send (rule E9, src/properties.md).
         let now = self.io.clock.now();
         self.update_work_activity(now, &input);
@@ -112,7 +100,7 @@ impl GroupMut<'_> {
 
     /// Executes the core's output, in the order that [`Output`] requires.
     pub(super) fn process_output(&mut self, now: Time) -> Result<(), HasLeft> {
-        // Discard what the shorter step for heartbeats (`step/steady.rs`) has cached.
+        // Discard what the shorter step for heartbeats (`settle/steady.rs`) has cached.
         self.group.steady = None;
         let mut out = std::mem::take(&mut self.io.out);
 
@@ -143,9 +131,6 @@ impl GroupMut<'_> {
         if self.group.node.role() == Role::Stopped {
             return Err(HasLeft);
         }
-
-        self.drive_diagnosis(now);
-        self.schedule(now);
         Ok(())
     }
 
@@ -166,7 +151,7 @@ impl GroupMut<'_> {
         self.group.diagnosis.record_disk_check(&self.group.node, check);
 
         match check {
-            DiskCheck::Took(_) => return Ok(()),
+            DiskCheck::Took(_) => {}
             DiskCheck::Hangs(_) => {
                 self.group.control(now, Control::StorageBlocked(true));
                 self.io.note_storage_failed(index);
@@ -184,7 +169,7 @@ impl GroupMut<'_> {
                 }
             }
         }
-        self.receive(Input::Tick)
+        Ok(())
     }
 
     fn publish_health(&mut self, events: &[Event]) {
@@ -197,7 +182,7 @@ impl GroupMut<'_> {
         }
     }
 
-    fn transmit_requests(&mut self, now: Time, out: &mut Output) {
+    pub(super) fn transmit_requests(&mut self, now: Time, out: &mut Output) {
         let GroupMut { group, io } = self;
         for mut request in out.requests.drain(..) {
             let is_heartbeat = request.is_heartbeat();
@@ -234,7 +219,7 @@ impl GroupMut<'_> {
 
     /// Stamps replies with what the core cannot read, a trace context and the wall clock, and sends
     /// them.
-    fn transmit_replies(&mut self, now: Time, out: &mut Output) {
+    pub(super) fn transmit_replies(&mut self, now: Time, out: &mut Output) {
         for (call, mut reply) in out.replies.drain(..) {
             if let ReplyBody::TimeoutNow { election } = &mut reply.body {
                 *election = self.io.observers.election(self.group.index);
@@ -284,27 +269,5 @@ impl GroupMut<'_> {
             self.io.addresses.reset_received();
             self.io.attach_addresses();
         }
-    }
-
-    /// Sets the time at which the loop next serves this group.
-    fn schedule(&mut self, now: Time) {
-        let bootstrap = self.io.bootstrap.deadline(now, &self.group.node);
-        self.schedule_at(now, self.group.deadline(now).min(bootstrap));
-    }
-
-    fn schedule_at(&mut self, now: Time, deadline: Time) {
-        let GroupMut { group, io } = self;
-        // Once the group has caught up, the next late deadline is a new pause.
-        group.pause_reported &= deadline <= now;
-
-        // The first step after a pause serves the missed deadline, so record the lag here.
-        let before = io.deadlines.get(group.index);
-        if before != deadline && before <= now {
-            io.gauges.record_lag(now, now.since(before));
-        }
-
-        // A group that queues to campaign is served from that queue, and not by the timer.
-        let waits = deadline <= now && io.deadlines.is_queued(group.index) && group.can_wait();
-        io.deadlines.set(group.index, if waits { Time::NEVER } else { deadline });
     }
 }

@@ -68,38 +68,16 @@ impl Group {
             && self.node.lease().is_some_and(|lease| !lease.revoked)
     }
 
-    /// When every reachable member should have replied to a new leader.
-    pub(in crate::member::driver) fn replies_due_at(&self) -> Time {
-        let established = self.node.lease().map_or(Time::NEVER, |lease| lease.committed_at);
-
-        // The leader has measured only the members that have replied, which may be the near ones.
-        let timing = self.node.timing();
-        established + timing.round_timeout().max(timing.distance_max())
-    }
-
-    /// When work may start, failed work is handed over, a failure is forgotten, or a requested
-    /// transfer must be decided.
-    pub(super) fn work_due(&self, now: Time) -> Time {
-        let mut due = self.lifecycle.expires_at().min(self.lifecycle.application.changes_at(now));
-        let Some(lease) = self.node.lease() else { return due };
-
-        // A time that has passed would wake the loop again and again.
-        let mut consider = |at: Time| {
-            if at > now {
-                due = due.min(at);
-            }
-        };
-        if self.waiters.iter().any(|waiter| matches!(waiter, Waiter::Lead { .. })) {
-            consider(lease.begin());
-            consider(self.work_starts_at());
+    /// When the waiting calls may start.
+    pub(in crate::member::driver) fn work_due(&self, now: Time) -> Time {
+        let Some(lease) = self.node.lease() else { return Time::NEVER };
+        if !self.waiters.iter().any(|waiter| matches!(waiter, Waiter::Lead { .. })) {
+            return Time::NEVER;
         }
-        if let Some(requested) = &self.maintenance.requested {
-            consider(requested.deadline);
-        }
-        if self.has_unhandled_failure() || self.maintenance.standby().is_some() {
-            consider(self.replies_due_at());
-        }
-        due
+
+        // Work that starts at election need not wait for the lease to begin.
+        let starts_at = self.work_starts_at();
+        if starts_at > now { starts_at } else { lease.begin() }
     }
 
     /// Gives the term's guard to the calls that may start, once the core has accepted the work.
@@ -164,14 +142,22 @@ impl Group {
         self.work.as_ref().is_some_and(|work| work.lease.term == term)
     }
 
-    /// Like [`Group::end_work`], for work whose guard no call has claimed. The member then reports
-    /// at once that its application does not wait to lead.
-    pub(in crate::member::driver) fn decline_work(&mut self, term: Term, now: Time) -> bool {
-        let ended = self.end_work(term);
-        if ended {
-            self.willingness.decline(now);
+    /// Ends the work if its guard has come back, and no call has ever accepted it. No work has run
+    /// then, so the member does not resign: it leads until a call comes or a willing member takes
+    /// over. Returns whether the core must be informed.
+    pub(in crate::member::driver) fn decline_unclaimed(&mut self, now: Time) -> bool {
+        let Some(guard) = self.returned_guard.take() else { return false };
+
+        // `into_inner` fails if another call holds the guard now, and `take_back` is false if one
+        // has held it before. In both cases the guard's last drop leads to `end_work` as usual.
+        let term = guard.lease.term;
+        let is_unclaimed = Arc::into_inner(guard).is_some_and(Guard::take_back);
+        if !is_unclaimed || !self.end_work(term) {
+            return false;
         }
-        ended
+
+        self.willingness.decline(now);
+        true
     }
 
     /// Why this leader runs no work and will start none, if that is so.

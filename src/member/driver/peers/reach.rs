@@ -26,6 +26,8 @@ const LOSSES_EVERY: Duration = Duration::from_secs(10);
 pub(super) struct Reach {
     votes: bool,
     last_contact: Option<Time>,
+    /// There has been contact since the last review.
+    has_new_contact: bool,
     /// When the first request after its last reply was sent.
     unanswered_since: Option<Time>,
     /// The cause and time of the latest failed call, if the cause needs no timeout to confirm it.
@@ -65,6 +67,7 @@ impl Peers {
         self.needs_review |= match cause {
             PeerCause::Answers => {
                 reach.last_contact = Some(now);
+                reach.has_new_contact = true;
                 reach.unanswered_since = None;
                 reach.failure = None;
                 reach.lost = None;
@@ -182,6 +185,10 @@ impl Peers {
             reach.lost = loss.or(reach.lost.take());
             changes.extend(reach.report_change(now, &peer.node));
         }
+
+        for reach in self.rows.iter_mut().filter_map(|peer| peer.reach.as_mut()) {
+            reach.has_new_contact = false;
+        }
         changes
     }
 
@@ -262,7 +269,7 @@ impl Reach {
     fn report_change(&mut self, now: Time, name: &NodeId) -> Option<ContactChange> {
         let Some(cause) = &self.lost else {
             // Following a leader also clears a loss. Only contact counts as regaining the peer.
-            if self.reported.is_none() || self.last_contact != Some(now) {
+            if self.reported.is_none() || !self.has_new_contact {
                 return None;
             }
             self.reported = None;

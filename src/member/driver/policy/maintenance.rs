@@ -1,7 +1,7 @@
 //! Times the automatic leadership transfers: from a member on *standby* (drained or a witness),
 //! after failed work, and failback to a member of higher priority.
 //!
-//! driver/step/maintenance.rs starts the transfers, and this file keeps their state and waits.
+//! The policies in `driver/settle/` start the transfers, and this file keeps their state and waits.
 //!
 //! Leadership rotates if a leader on standby reaches no member able to work. A voter that is cut
 //! off from it might work, but cannot be elected while the leader keeps its quorum. A follower that

@@ -32,6 +32,9 @@ pub(crate) struct Pace {
     /// When this leader last sent heartbeats to all followers (a *round*); `None` unless it leads.
     round: Option<Time>,
     is_shortened: bool,
+    /// An input other than a tick has come since the last `change`. A tick has just sent a round,
+    /// so the interval changes only after its replies.
+    has_news: bool,
     /// The time of the latest step after which the interval was shorter than the configured one.
     shortened_at: Option<Time>,
 }
@@ -53,12 +56,14 @@ impl Pace {
             delay_max: Duration::ZERO,
             round: None,
             is_shortened: false,
+            has_news: false,
             shortened_at: None,
         })
     }
 
     /// Records the delay of a reply. Call before the step.
     pub(crate) fn record_input(&mut self, now: Time, input: &Input) {
+        self.has_news |= !matches!(input, Input::Tick);
         if let (Some(sent), Input::Reply(reply)) = (self.round, input)
             && reply.kind == RequestKind::AppendEntries
         {
@@ -122,7 +127,9 @@ impl Pace {
     /// Returns the input that changes the leader's interval, if it should change.
     pub(crate) fn change(&mut self, now: Time, node: &Node) -> Option<Input> {
         // Only a leader has a round.
-        self.round?;
+        if !std::mem::take(&mut self.has_news) || self.round.is_none() {
+            return None;
+        }
         let configured = node.config().timing.heartbeat;
         let current = node.timing().heartbeat;
 

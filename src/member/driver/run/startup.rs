@@ -17,6 +17,7 @@ use crate::member::driver::policy::addresses::{AddressStore, Addresses};
 use crate::member::driver::policy::bootstrap::Bootstrap;
 use crate::member::driver::policy::reconnect::Reconnect;
 use crate::member::driver::policy::spread;
+use crate::member::driver::settle::Policies;
 use crate::member::driver::writer::Writer;
 use crate::member::driver::{Handle, Options, Setup};
 use crate::member::work::running::RunningWork;
@@ -71,6 +72,7 @@ impl Driver {
             transport,
             io: Io::new(groups, parts, bootstrap),
             groups: Vec::with_capacity(configs.len()),
+            policies: Vec::with_capacity(configs.len()),
             ended: Vec::new(),
             by_name: HashMap::new(),
             reconnect: Reconnect::default(),
@@ -169,11 +171,12 @@ impl Driver {
         group.heartbeats.gauges().watch_conditions(group.diagnosis.conditions());
         group.set_drained(self.is_drained.load(Ordering::Relaxed));
         self.groups.push(Some(group));
+        self.policies.push(Policies::new());
 
         self.with_group(index, |group| {
             group.process_output(now)?;
             group.list_members();
-            group.drive_willingness()
+            Ok(())
         });
     }
 

@@ -20,97 +20,63 @@ use crate::observe::observer::{
     CollectiveState, Connection, HandoverReason, UserCommand, UserCommandKind,
 };
 use crate::raft::event::Revocation;
-use crate::raft::node::Input;
+use crate::raft::node::{Control, Input};
 use crate::raft::types::{Term, TraceContext};
 
 impl GroupMut<'_> {
     pub(in super::super) fn receive_command(&mut self, command: Command) -> Result<(), HasLeft> {
+        // Serve a passed deadline first, so that an expired leader accepts no command.
         let now = self.io.clock.now();
-        if self.group.node_deadline() <= now {
-            // Serve a passed deadline first, so that an expired leader accepts no command.
-            self.step(Input::Tick)?;
-        }
+        self.tick_if_due(now)?;
 
         match command {
             Command::Lead { when, caller } => self.lead(Waiter::Lead { when, caller }),
-            Command::Verify { term, on_handover, caller } => self.verify(term, on_handover, caller),
-            Command::Proclaim { value, caller } => self.proclaim(value, caller),
+            Command::Verify { term, on_handover, caller } => {
+                self.verify(term, on_handover, caller)?
+            }
+            Command::Proclaim { value, caller } => self.proclaim(value, caller)?,
             #[cfg(feature = "jobs")]
             Command::CommitJobs { term, replaced, value, caller } => {
-                self.replace_value(Some(term), value, caller, |newest| *newest == replaced)
+                self.replace_value(Some(term), value, caller, |newest| *newest == replaced)?;
             }
-            Command::Resign { reason, term, caller } => self.resign(reason, term, caller),
-            Command::Transfer(transfer) => self.transfer(transfer),
-            Command::ChangeMembers(change) => self.change_members(change),
-            Command::Campaign { context } => self.campaign(context),
-            Command::Shutdown(reason) => self.shut_down(reason),
-            Command::RunEnded(run) => self.end_run(run),
-            Command::WorkEnded { term } => self.end_work(term),
+            Command::Resign { reason, term, caller } => self.resign(reason, term, caller)?,
+            Command::Transfer(transfer) => self.transfer(transfer)?,
+            Command::ChangeMembers(change) => self.change_members(change)?,
+            Command::Campaign { context } => self.campaign(context)?,
+            Command::Shutdown(reason) => self.shut_down(reason)?,
+            Command::RunEnded(run) => self.end_run(run)?,
+            Command::WorkEnded { term } => self.end_work(term)?,
             Command::Report { content, trigger } => self.report_work(*content, trigger),
             Command::WorkPanicked => {
                 self.group.has_panicked = true;
                 self.note_panic();
-                Ok(())
             }
-            Command::ServiceGaveUp => {
-                self.group.lifecycle.application.has_given_up = true;
-                self.drive_willingness()?;
-                self.receive(Input::Tick)
-            }
+            Command::ServiceGaveUp => self.group.lifecycle.application.has_given_up = true,
             Command::Application(event) => self.record_application(event),
             Command::Runtime(state) => self.record_runtime(state),
-            Command::Unclaimed { guard } => self.redeliver_guard(guard),
-            Command::WaiterGone => self.drive_willingness(),
-            Command::Trial => self.allow_trial(),
-            Command::SetFit { fit, why } => {
-                self.group.set_fit(fit, why);
-                self.drive_willingness()
-            }
+            Command::Unclaimed { guard } => self.group.returned_guard = Some(guard),
+            // What has changed is shared state, which `settle` reads.
+            Command::WaiterGone | Command::Recheck => {}
+            Command::Trial => self.group.lifecycle.allow_trial(now),
+            Command::SetFit { fit, why } => self.group.set_fit(fit, why),
             #[cfg(feature = "jobs")]
-            Command::SetCheckFailure(why) => {
-                self.group.set_check_failure(why);
-                self.drive_willingness()
-            }
-            Command::SetDrained(change) => {
-                self.io.writer.write_drained(change);
-                Ok(())
-            }
+            Command::SetCheckFailure(why) => self.group.set_check_failure(why),
+            Command::SetDrained(change) => self.io.writer.write_drained(change),
             Command::DrainProvisionally => self.drain_provisionally(),
-            // Every step revokes a lapsed lease and evaluates the conditions, so a tick suffices.
-            Command::Recheck => self.receive(Input::Tick),
-            Command::SetStatus { status, of_work } => {
-                self.set_status(status, of_work);
-                Ok(())
-            }
-            Command::AskToJoin => {
-                self.ask_to_join();
-                Ok(())
-            }
+            Command::SetStatus { status, of_work } => self.set_status(status, of_work),
+            Command::AskToJoin => self.ask_to_join(),
             Command::Applicants { mut caller } => {
-                let now = self.io.clock.now();
                 caller.answer(self.group.applicants.newest(now, &self.group.node));
-                Ok(())
             }
-            Command::CollectiveState { mut caller } => {
-                caller.answer(self.collective_state());
-                Ok(())
-            }
-            Command::GroupReport { mut caller } => {
-                caller.answer(self.group_report());
-                Ok(())
-            }
+            Command::CollectiveState { mut caller } => caller.answer(self.collective_state()),
+            Command::GroupReport { mut caller } => caller.answer(self.group_report()),
             Command::AwaitResignation { mut caller } => {
                 if let Some(delivered) = self.io.calls.resignation(self.group.index) {
                     caller.answer(delivered);
                 }
-                Ok(())
             }
         }
-    }
-
-    fn allow_trial(&mut self) -> Result<(), HasLeft> {
-        self.group.lifecycle.allow_trial(self.io.clock.now());
-        self.drive_willingness()
+        Ok(())
     }
 
     /// Sets the status text. With `of_work`, it lasts only as long as the work of that term.
@@ -142,17 +108,17 @@ impl GroupMut<'_> {
     }
 
     /// Registers a call that waits for leadership. That ends the unreadiness after a panic.
-    fn lead(&mut self, waiter: Waiter) -> Result<(), HasLeft> {
+    fn lead(&mut self, waiter: Waiter) {
         self.group.has_panicked = false;
         self.io.inbox.condition().set_panicked(self.group.index, false);
 
         self.group.wait(waiter);
-        self.drive_willingness()?;
+
         // Work that starts at election ends the wait for a leader that appears to have crashed.
         if self.group.node.suspects_leader() {
-            self.step(Input::Tick)?;
+            let is_early = self.group.wants_early_election();
+            self.group.control(self.io.clock.now(), Control::EarlyElection(is_early));
         }
-        self.drive_work()
     }
 
     /// Sends a round of heartbeats. The caller is answered when a quorum has acknowledged it.
@@ -169,7 +135,7 @@ impl GroupMut<'_> {
 
         let since = self.io.clock.now();
         self.group.wait(Waiter::Verify { on_handover, since, lease, caller });
-        self.receive(Input::Heartbeat)
+        self.step(Input::Heartbeat)
     }
 
     fn proclaim(
@@ -214,7 +180,7 @@ impl GroupMut<'_> {
         let since = self.io.clock.now();
         let is_job_table = term.is_some();
         self.group.wait(Waiter::Proclaim { lease, index: None, since, is_job_table, caller });
-        self.receive(Input::Proclaim(value))
+        self.step(Input::Proclaim(value))
     }
 
     /// Gives up the leadership. `term` is set if the work asks, so that it cannot end a later term.
@@ -238,7 +204,7 @@ impl GroupMut<'_> {
             self.group.wait(Waiter::Resign { lease, caller });
         }
 
-        self.receive(Input::RevokeFor(Revocation::Resigning, reason))
+        self.step(Input::RevokeFor(Revocation::Resigning, reason))
     }
 
     fn campaign(&mut self, context: TraceContext) -> Result<(), HasLeft> {
@@ -246,7 +212,7 @@ impl GroupMut<'_> {
             return Ok(());
         }
         self.push_command(UserCommandKind::Campaign, context);
-        self.receive(Input::Campaign)
+        self.step(Input::Campaign)
     }
 
     /// Begins the shutdown. If a member's new disk is being admitted to vote, that completes first.
@@ -258,7 +224,7 @@ impl GroupMut<'_> {
         self.group.begin_shutdown(now, self.io.note_stop_request(now));
         let waits = self.group.shutdown_must_wait(now);
         self.io.note_leaving(self.group.index);
-        if waits { Ok(()) } else { self.receive(Input::Shutdown) }
+        if waits { Ok(()) } else { self.step(Input::Shutdown) }
     }
 
     /// Tells the observers of a user's command, with the trace context of its caller.

@@ -16,7 +16,7 @@ impl Group {
         control: impl FnOnce(bool) -> Control,
     ) {
         if std::mem::replace(sent(&mut self.switches), value) != value {
-            self.control(now, control(value));
+            self.control_before_step(now, control(value));
         }
     }
 }
@@ -38,7 +38,7 @@ impl GroupMut<'_> {
 
         let group = &mut *self.group;
         if matches!(input, Input::PeerLost { .. }) || group.node.suspects_leader() {
-            group.control(now, Control::EarlyElection(group.wants_early_election()));
+            group.control_before_step(now, Control::EarlyElection(group.wants_early_election()));
         }
         if group.node.lease().is_some() {
             let defers = group.defers_stall_handover(now);
@@ -82,7 +82,7 @@ impl GroupMut<'_> {
         group.switch(now, |sent| &mut sent.avoids_succession, avoids, Control::AvoidSuccession);
 
         if let Some(status) = group.members.take_new_status() {
-            group.control(now, Control::Status(status));
+            group.control_before_step(now, Control::Status(status));
         }
         if let Some(health) = group.members.take_new_health() {
             group.node.set_health(health);

@@ -63,7 +63,7 @@ impl GroupMut<'_> {
     fn begin_move(&mut self, request: MemberChange, lease: Arc<LeaseCell>) -> Result<(), HasLeft> {
         let value = self.group.node.newest_proposal().cloned().unwrap_or_default();
         self.group.wait(Waiter::Move { lease, index: None, caller: request.caller });
-        self.receive(Input::Proclaim(value))
+        self.step(Input::Proclaim(value))
     }
 
     fn begin_add_or_remove(&mut self, request: MemberChange) -> Result<(), HasLeft> {
@@ -71,7 +71,7 @@ impl GroupMut<'_> {
         let lease = self.group.lease_in(None);
         self.group.wait(Waiter::Change { lease, change, node: node.clone(), caller });
 
-        self.receive(match change {
+        self.step(match change {
             Change::Add => Input::AddMember(node),
             Change::Remove => Input::RemoveMember(node),
         })

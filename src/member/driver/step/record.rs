@@ -122,7 +122,7 @@ impl GroupMut<'_> {
     }
 
     /// Call after the step, before its messages are sent.
-    pub(super) fn record_output(&mut self, now: Time, out: &Output) {
+    pub(in crate::member::driver) fn record_output(&mut self, now: Time, out: &Output) {
         let Group { node, peers, heartbeats, diagnosis, pace, stalls, .. } = &mut *self.group;
         peers.record_appends(&out.requests);
         peers.sync_followers(now, node, out, heartbeats.gauges());
@@ -160,10 +160,10 @@ impl GroupMut<'_> {
     }
 
     /// Publishes readiness, conditions and reports, and sends the probes that are due.
-    pub(in crate::member::driver) fn drive_diagnosis(&mut self, now: Time) {
+    pub(in crate::member::driver) fn diagnose(&mut self, now: Time) {
         // First, so that a new group is never ready without a verdict on its work.
         self.update_lifecycle(now);
-        self.drive_stuck_work(now);
+        self.judge_stuck_work(now);
 
         self.publish_readiness(now);
         let updates = self.update_conditions(now);
@@ -262,9 +262,6 @@ impl GroupMut<'_> {
                 self.record_reply_outcome(now, reply);
             }
         }
-
-        self.drive_diagnosis(now);
-        self.schedule(now);
     }
 
     /// Records the round trip of a pre-vote, whose reply may have come too late to count.
@@ -290,8 +287,5 @@ impl GroupMut<'_> {
             peers.record_stray(now, asked, cause.clone());
             diagnosis.record_stray(now, asked, cause);
         }
-
-        self.drive_diagnosis(now);
-        self.schedule(now);
     }
 }

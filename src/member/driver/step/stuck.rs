@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use super::{GroupMut, HasLeft};
+use super::GroupMut;
 use crate::member::driver::peers::{is_member, members};
 use crate::member::driver::policy::restart::{FailedRuntime, Own, RUNTIME_BLOCKED, Survey, Wait};
 use crate::member::work::lease_cell::CUT_OFF_LIMIT;
@@ -12,13 +12,13 @@ use crate::member::work::running::Overrun;
 use crate::net::transport::StuckProbes;
 use crate::observe::conditions::Severity;
 use crate::raft::message::{Ability, Reply, ReplyBody, Request, Standing, Willingness};
-use crate::raft::node::{Control, Input};
+use crate::raft::node::Control;
 use crate::raft::types::{NodeId, Term, Time};
 
 impl GroupMut<'_> {
     /// Async work cannot finish without its runtime, so the handover for a failed one does not wait
     /// for the drain limit.
-    pub(super) fn record_runtime(&mut self, state: RuntimeState) -> Result<(), HasLeft> {
+    pub(super) fn record_runtime(&mut self, state: RuntimeState) {
         match state {
             RuntimeState::Running => {
                 self.group.runtime_blocked_for = None;
@@ -41,12 +41,9 @@ impl GroupMut<'_> {
                 }
             }
         }
-
-        self.receive(Input::Tick)?;
-        self.drive_willingness()
     }
 
-    pub(super) fn drive_stuck_work(&mut self, now: Time) {
+    pub(super) fn judge_stuck_work(&mut self, now: Time) {
         let overdue = self.group.running_work.names_of(Overrun::Overdue);
         let stuck_names = match self.group.failed_runtime {
             Some(FailedRuntime { after, .. }) => Some(format!(
@@ -58,9 +55,6 @@ impl GroupMut<'_> {
         let Some(mut detail) = self.group.lifecycle.judge_stuck(now, stuck_names) else {
             if self.group.survey.take().is_some() {
                 self.io.inbox.condition().set_stuck(self.group.index, None);
-            }
-            if overdue.is_some() {
-                self.abandon_former_work(now);
             }
 
             let ticket = self.describe_suspicion(overdue.as_deref());
@@ -84,14 +78,6 @@ impl GroupMut<'_> {
             }
         }
         self.group.diagnosis.record_stuck(Some((Severity::Page, detail)));
-        self.abandon_former_work(now);
-    }
-
-    /// The work has outlasted a drain limit already. Another would only delay a restart or a stop.
-    fn abandon_former_work(&mut self, now: Time) {
-        if self.is_service() && self.former_work().is_some() {
-            self.group.control(now, Control::AbandonWork);
-        }
     }
 
     /// Describes what looks hung but has time left, if anything does.
@@ -175,7 +161,7 @@ impl GroupMut<'_> {
         };
 
         let is_ready = self.io.inbox.health().unready().is_none();
-        self.group.control(now, Control::Standing(Standing { is_ready, work }));
+        self.group.control_before_step(now, Control::Standing(Standing { is_ready, work }));
     }
 
     /// Records the reply to this member's question for another's standing.
@@ -205,7 +191,7 @@ impl GroupMut<'_> {
     }
 
     /// The term of work that has outlasted its leadership.
-    fn former_work(&self) -> Option<Term> {
+    pub(in crate::member::driver) fn former_work(&self) -> Option<Term> {
         let node = &self.group.node;
         node.working().filter(|term| node.lease().is_none() || *term != node.term())
     }

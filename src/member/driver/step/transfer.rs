@@ -3,7 +3,7 @@
 //! A member's last report may be a heartbeat old, or hidden by its restart quarantine. So the
 //! leader first sends a round of heartbeats, and applies the rule of `policy::target` to the replies.
 //!
-//! `transfer` sends that round, `drive_transfer` waits for it, and `decide_transfer` picks the
+//! `transfer` sends that round, `settle/transfer.rs` waits for it, and `decide_transfer` picks the
 //! successor or refuses.
 
 use super::{GroupMut, HasLeft};
@@ -18,7 +18,7 @@ use crate::member::driver::waiter::Waiter;
 use crate::observe::observer::{CollectiveState, HandoverReason, MemberState, UserCommandKind};
 use crate::raft::message::RequestId;
 use crate::raft::node::{Input, TransferRefused};
-use crate::raft::types::NodeId;
+use crate::raft::types::{NodeId, Time};
 
 impl GroupMut<'_> {
     /// Asks the members for fresh reports, or decides at once if those could change nothing.
@@ -31,38 +31,35 @@ impl GroupMut<'_> {
         // The request must not outlive this leadership.
         transfer.term.get_or_insert(self.group.node.term());
         if self.check_transfer(&transfer).is_err() || !target::has_work(&self.member_states()) {
-            return self.decide_transfer(transfer, None);
+            return self.transfer_at_once(transfer);
         }
 
         let asked_after = self.group.peers.newest_request();
         let deadline = self.io.clock.now() + self.group.slowest_timing().election_timeout_min / 2;
         self.group.maintenance.requested =
             Some(Box::new(RequestedTransfer { transfer, asked_after, deadline }));
-        self.receive(Input::Heartbeat)
-    }
-
-    /// Decides the requested transfer, unless a reply that could change the decision may yet come.
-    pub(super) fn drive_transfer(&mut self) -> Result<(), HasLeft> {
-        let Some(requested) = self.group.maintenance.requested.take() else { return Ok(()) };
-        if self.awaits_reply(&requested) {
-            self.group.maintenance.requested = Some(requested);
-            return Ok(());
-        }
-        self.decide_transfer(requested.transfer, Some(requested.asked_after))
+        self.step(Input::Heartbeat)
     }
 
     /// Decides the requested transfer by the last reports, because the leadership is about to end.
     pub(super) fn decide_transfer_now(&mut self) -> Result<(), HasLeft> {
         match self.group.maintenance.requested.take() {
-            Some(requested) => self.decide_transfer(requested.transfer, None),
+            Some(requested) => self.transfer_at_once(requested.transfer),
             None => Ok(()),
         }
     }
 
+    fn transfer_at_once(&mut self, transfer: Transfer) -> Result<(), HasLeft> {
+        self.decide_transfer(transfer, None).map_or(Ok(()), |input| self.step(input))
+    }
+
     /// Whether the decision should wait for a member's reply to the round of heartbeats.
-    fn awaits_reply(&self, requested: &RequestedTransfer) -> bool {
+    pub(in crate::member::driver) fn awaits_reply(
+        &self,
+        now: Time,
+        requested: &RequestedTransfer,
+    ) -> bool {
         let RequestedTransfer { transfer, asked_after, deadline } = requested;
-        let now = self.io.clock.now();
         if now >= *deadline || self.check_transfer(transfer).is_err() {
             return false;
         }
@@ -82,15 +79,16 @@ impl GroupMut<'_> {
         })
     }
 
-    /// Begins or refuses a transfer. With `asked_after`, the successor must have replied since.
-    fn decide_transfer(
+    /// Returns the input that begins a transfer, or refuses it. With `asked_after`, the successor
+    /// must have replied since.
+    pub(in crate::member::driver) fn decide_transfer(
         &mut self,
         mut transfer: Transfer,
         asked_after: Option<RequestId>,
-    ) -> Result<(), HasLeft> {
+    ) -> Option<Input> {
         if let Err(error) = self.check_transfer(&transfer) {
             transfer.caller.answer(Err(error));
-            return Ok(());
+            return None;
         }
 
         let state = self.member_states();
@@ -101,13 +99,13 @@ impl GroupMut<'_> {
         let Some(successor) = successor else {
             self.log_refusal(&state, to.as_ref());
             caller.answer(Err(refusal(&state, to.as_ref())));
-            return Ok(());
+            return None;
         };
 
         // This comes after the refusals, since a transfer that cannot happen must hold no run back.
         if spares_runs && !self.group.run_gate.may_move_on_order(self.io.clock.now()) {
             caller.answer(Err(TransferError::RunInProgress));
-            return Ok(());
+            return None;
         }
 
         self.group.maintenance.record_handover(reason);
@@ -118,7 +116,23 @@ impl GroupMut<'_> {
         // `None` selects the current lease, whatever its term. The caller waits for the outcome.
         let lease = self.group.lease_in(None);
         self.group.wait(Waiter::Transfer { lease, caller });
-        self.step(Input::TransferFor(successor, reason))
+        Some(Input::TransferFor(successor, reason))
+    }
+
+    /// Logs an automatic handover, and returns the input that begins it.
+    pub(in crate::member::driver) fn hand_over(
+        &mut self,
+        to: NodeId,
+        reason: HandoverReason,
+    ) -> Input {
+        let group = self.group.id.clone();
+        let node = self.group.node.config().node.clone();
+        let successor = to.clone();
+        self.io.observers.log(move || {
+            tracing::info!(target: "hustings::election", %group, %node, "handing leadership to {successor}: {}", reason.code());
+        });
+
+        Input::TransferFor(to, reason)
     }
 
     /// Returns the refusals that do not depend on the state of the target.

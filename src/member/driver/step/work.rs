@@ -9,7 +9,6 @@
 //! 2. `end_work`, when the last run has dropped the guard, keeps or gives up the leadership,
 //!    depending on the last outcome.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use super::{GroupMut, HasLeft};
@@ -18,7 +17,6 @@ use crate::member::driver::error::LossCause;
 use crate::member::driver::monitor::diagnosis;
 use crate::member::driver::peers::other_members;
 use crate::member::work::backoff::RETRY_MAX;
-use crate::member::work::guard::Guard;
 use crate::member::work::news::{ApplicationEvent, EndedRun, WorkEnd};
 use crate::observe::observer::HandoverReason;
 use crate::observe::reports::{
@@ -60,7 +58,7 @@ impl GroupMut<'_> {
 
         let Some(failure) = failure else { return Ok(()) };
         self.report(WorkFailed { term: term.0, ran, failure, progress });
-        self.drive_willingness()
+        Ok(())
     }
 
     /// The number of other members that report a recent failure of their work.
@@ -71,15 +69,13 @@ impl GroupMut<'_> {
         u32::try_from(failed.count()).unwrap_or(0)
     }
 
-    /// Records news of an application in another process, such as a crash. The tick publishes its
-    /// effect on readiness and conditions.
-    pub(super) fn record_application(&mut self, event: ApplicationEvent) -> Result<(), HasLeft> {
+    /// Records news of an application in another process, such as a crash.
+    pub(super) fn record_application(&mut self, event: ApplicationEvent) {
         let now = self.io.clock.now();
         let term = self.group.node.term();
         if let Some(report) = self.group.lifecycle.record_application(now, term, event) {
             self.report(report);
         }
-        self.receive(Input::Tick)
     }
 
     /// Updates the work's published state (waiting, running, failed, ...). Then checks whether the
@@ -164,17 +160,17 @@ impl GroupMut<'_> {
                 self.report_finished(term, ran);
                 self.revoke_after_work(term);
             }
-            // Only the successor is chosen here. `step_work_ended` below starts the handover,
+            // Only the successor is chosen here. `settle/failure.rs` starts the handover,
             // unless the work stalled and has lost its lease already.
             Some((WorkEnd::Failed(_), _)) => {
-                let successor = self.successor_after_failure();
+                let successor = self.group.successor_after_failure();
                 self.group.control(self.io.clock.now(), Control::SuccessorAfterFailure(successor));
             }
             Some((WorkEnd::Stopped | WorkEnd::Killed, _)) | None => self.revoke_after_work(term),
         }
 
         self.note_panic();
-        self.step_work_ended()
+        self.step(Input::WorkEnded)
     }
 
     fn report_finished(&mut self, term: Term, ran: Duration) {
@@ -202,42 +198,10 @@ impl GroupMut<'_> {
         });
     }
 
-    /// Handles a guard that came back because its call was cancelled before it accepted the guard.
-    /// Offers it to the other waiting calls. If no call has ever accepted it, no work has run, so
-    /// the member does not resign: it leads until a call comes or a willing member takes over.
-    pub(super) fn redeliver_guard(&mut self, guard: Arc<Guard>) -> Result<(), HasLeft> {
-        self.drive_work()?;
-
-        // `into_inner` fails if another call holds the guard now, and `take_back` is false if one
-        // has held it before. In both cases the guard's last drop leads to `end_work` as usual.
-        let term = guard.lease.term;
-        let is_unclaimed = Arc::into_inner(guard).is_some_and(Guard::take_back);
-
-        // The core was told that work had started when the guard was made, so undo that.
-        if is_unclaimed && self.group.decline_work(term, self.io.clock.now()) {
-            return self.step_work_ended();
-        }
-        Ok(())
-    }
-
-    /// Tells the core that the work has ended. Then starts any handover that is due, updates this
-    /// member's willingness to lead, and starts new work if a call waits and may run.
-    fn step_work_ended(&mut self) -> Result<(), HasLeft> {
-        self.step(Input::WorkEnded)?;
-        self.drive_maintenance()?;
-        self.drive_willingness()?;
-        self.drive_work()
-    }
-
-    /// Passes on a report of the work, and tells the core if the lease has lapsed.
-    pub(super) fn report_work(
-        &mut self,
-        content: Report,
-        trigger: TraceContext,
-    ) -> Result<(), HasLeft> {
+    /// Passes on a report of the work.
+    pub(super) fn report_work(&mut self, content: Report, trigger: TraceContext) {
         let report = diagnosis::report(self.io.clock.now(), &self.group.node, content);
         self.io.observers.push_report(MemberReport { trigger, ..report });
-        self.receive(Input::Tick)
     }
 
     /// If the events begin a handover, gives its reason to the observers, the log and the peers.

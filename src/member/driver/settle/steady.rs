@@ -1,9 +1,10 @@
 //! A fast path for heartbeats while nothing else happens in a group.
 //!
-//! A *full step* (`process_output` in `step.rs`) updates all that depends on the Raft core. The
-//! *short step* here updates only the lease, the peer table and the metrics, and sends messages. It
-//! skips the public view of leader and term, the waiting API calls, the state of the application's
-//! work, and the *diagnosis*, which derives the member's readiness and conditions.
+//! A *full step* (`process_output` in `step.rs`, and then `settle`) updates all that depends on the
+//! Raft core. The *short step* here updates only the lease, the peer table and the metrics, sends
+//! messages, and asks a leader's policies. It skips the public view of leader and term, the waiting
+//! API calls, the state of the application's work, and the *diagnosis*, which derives the member's
+//! readiness and conditions.
 //!
 //! A group is *at rest* if no API call, transfer or shutdown waits for something that a heartbeat
 //! may bring. Its work may be running. It becomes *steady* when the full step of a heartbeat leaves
@@ -12,98 +13,98 @@
 //! | a change of | is noticed because |
 //! |---|---|
 //! | the core | it emits an event, asks for a disk write, or changes its willingness or distance |
-//! | the work or a waiting call | it arrives as a command, which goes to `Driver::with_group` |
+//! | the work or a waiting call | it arrives as a command, which goes to [`Policies::handle`] |
 //! | a peer or a certificate | `needs_diagnosis` polls for it in each short step |
 //! | the time | [`Steady::until`] has passed |
 
-use super::{GroupMut, HasLeft};
+use super::Policies;
 use crate::member::driver::group::{Group, Steady};
 use crate::member::driver::monitor::view;
+use crate::member::driver::step::{GroupMut, HasLeft};
 use crate::raft::message::{ReplyBody, RequestBody};
 use crate::raft::node::Input;
 use crate::raft::types::Time;
 
-impl GroupMut<'_> {
-    /// Like [`GroupMut::receive`], for an input that may be a heartbeat or its reply.
-    pub(in crate::member::driver) fn receive_any(&mut self, input: Input) -> Result<(), HasLeft> {
-        if is_of_heartbeat(&input) { self.receive_heartbeat(input) } else { self.receive(input) }
+impl Policies {
+    /// Handles an input that may be a heartbeat or its reply.
+    pub(in crate::member::driver) fn receive(
+        &mut self,
+        group: &mut GroupMut<'_>,
+        input: Input,
+    ) -> Result<(), HasLeft> {
+        if is_of_heartbeat(&input) {
+            return self.receive_heartbeat(group, input);
+        }
+        self.handle(group, |group| group.receive(input))
     }
 
-    /// Like [`GroupMut::drive_deadline`], for a deadline that may be that of the next heartbeat.
-    pub(in crate::member::driver) fn drive_any_deadline(&mut self) -> Result<(), HasLeft> {
-        let now = self.io.clock.now();
-        let only_core_is_due = self.group.steady.is_some_and(|steady| now < steady.until)
-            && self.group.node_deadline() <= now
-            && now < self.group.lease_deadline();
-        // Only a leader has a lease. Its tick sends heartbeats, while a follower's may campaign.
-        if only_core_is_due && self.group.node.lease().is_some() {
-            return self.receive_heartbeat(Input::Tick);
-        }
+    /// Handles a deadline that may be that of the next heartbeat.
+    pub(in crate::member::driver) fn serve_deadline(
+        &mut self,
+        group: &mut GroupMut<'_>,
+    ) -> Result<(), HasLeft> {
+        let now = group.io.clock.now();
+        let only_core_is_due = group.group.steady.is_some_and(|steady| now < steady.until)
+            && group.group.node_deadline() <= now
+            && now < group.group.lease_deadline();
 
-        self.group.steady = None;
-        self.drive_deadline()
+        // Only a leader has a lease. Its tick sends heartbeats, while a follower's may campaign.
+        if only_core_is_due && group.group.node.lease().is_some() {
+            return self.receive_heartbeat(group, Input::Tick);
+        }
+        self.handle(group, |group| group.serve_deadline())
     }
 
     /// Steps the core with a heartbeat, its reply, or the input that sends a round of them. Takes
     /// the short step if the group is still steady, and otherwise a full one.
-    fn receive_heartbeat(&mut self, input: Input) -> Result<(), HasLeft> {
-        let is_tick = matches!(input, Input::Tick);
-        self.revoke_lapsed()?;
-        let now = self.step_core(input);
+    fn receive_heartbeat(&mut self, group: &mut GroupMut<'_>, input: Input) -> Result<(), HasLeft> {
+        group.revoke_lapsed()?;
+        let now = group.step_core(input);
 
-        match self.group.steady {
-            Some(steady) if self.is_unchanged(now, steady) => self.process_heartbeats(now, steady),
-            _ => {
-                self.process_output(now)?;
-                if self.group.node.lease().is_some() && self.group.is_at_rest() {
-                    // A leader updates its willingness to lead in `drive_deadline`, which a steady
-                    // leader skips. This one may be about to become steady, so update it now.
-                    self.drive_willingness()?;
-                }
-                self.group.steady = self.steady_state(now);
-            }
+        let Some(steady) = group.group.steady.filter(|steady| group.is_unchanged(now, *steady))
+        else {
+            group.process_output(now)?;
+            let now = self.settle(group)?;
+            group.group.steady = self.steady_state(group.group, now);
+            return Ok(());
+        };
+        group.process_heartbeats(now);
+
+        // Even a steady leader asks its policies, because a plain reply can show that a successor
+        // is ready. If one has an input, its step ends the steady state.
+        if group.needs_diagnosis(now) {
+            group.group.steady = None;
+        } else if group.group.node.lease().is_some() {
+            self.apply_first(group, now)?;
+        }
+        if group.group.steady.is_none() {
+            return self.settle(group).map(drop);
         }
 
-        // `receive` always calls the three methods below. Here each is called only if it can have
-        // something to do. If one steps the core, that is a full step and ends the steady state.
-        // `change_pace` adapts the heartbeat interval, which it does after replies and not ticks.
-        if !is_tick {
-            self.change_pace()?;
-        }
-
-        // Maintenance starts automatic handovers, such as failback. Even a steady leader needs it,
-        // because a plain reply can show that a successor is ready.
-        if self.group.node.lease().is_some() || self.group.steady.is_none() {
-            self.drive_maintenance()?;
-        }
-
-        // No work can start in a steady group: its leader has no waiting call, and a follower has
-        // no lease.
-        if self.group.steady.is_none() {
-            self.drive_work()?;
-        }
+        debug_assert_eq!(self.deadline(group.group, now), steady.policy_deadline);
+        group.debug_assert_steady(now);
+        group.schedule(now, group.group.heartbeat_deadline().min(steady.policy_deadline));
         Ok(())
     }
 
     /// Returns the values that short steps rely on, or `None` if the group cannot be steady. Call
     /// right after a full step.
-    fn steady_state(&self, now: Time) -> Option<Steady> {
-        let group = &*self.group;
+    fn steady_state(&self, group: &Group, now: Time) -> Option<Steady> {
         if !group.is_at_rest() || group.diagnosis.may_change_readiness() {
             return None;
         }
 
-        let policy_deadline = group.policy_deadline(now);
-        let until = policy_deadline.min(group.diagnosis.jobs_due_at());
-        let round_trip_max = group.node.timing().round_trip_max;
+        let policy_deadline = self.deadline(group, now);
         Some(Steady {
-            until,
+            until: policy_deadline.min(group.diagnosis.jobs_due_at()),
             policy_deadline,
             willingness: group.node.willingness(),
-            round_trip_max,
+            round_trip_max: group.node.timing().round_trip_max,
         })
     }
+}
 
+impl GroupMut<'_> {
     /// Whether the group is still steady after the core's step, whose output is in `io.out`.
     fn is_unchanged(&self, now: Time, steady: Steady) -> bool {
         now < steady.until
@@ -114,7 +115,7 @@ impl GroupMut<'_> {
     }
 
     /// The short step: [`GroupMut::process_output`] for an output that has only messages.
-    fn process_heartbeats(&mut self, now: Time, steady: Steady) {
+    fn process_heartbeats(&mut self, now: Time) {
         let mut out = std::mem::take(&mut self.io.out);
         self.group.publish_lease(&[]);
         self.io.observers.push_output(now, &mut self.group.observed(), &out);
@@ -122,15 +123,6 @@ impl GroupMut<'_> {
         self.transmit_requests(now, &mut out);
         self.transmit_replies(now, &mut out);
         self.io.out = out;
-
-        if self.needs_diagnosis(now) {
-            self.group.steady = None;
-            self.drive_diagnosis(now);
-            self.schedule(now);
-        } else {
-            self.debug_assert_steady(now, steady);
-            self.schedule_at(now, self.group.heartbeat_deadline().min(steady.policy_deadline));
-        }
     }
 
     /// Returns whether the diagnosis must run after all: a certificate or the contact with a peer
@@ -147,7 +139,7 @@ impl GroupMut<'_> {
     }
 
     /// Checks that the parts of a full step that were skipped would have changed nothing.
-    fn debug_assert_steady(&self, now: Time, steady: Steady) {
+    fn debug_assert_steady(&self, now: Time) {
         let group = &*self.group;
         let Group { node, advertisement, diagnosis, .. } = group;
         debug_assert!(
@@ -156,7 +148,6 @@ impl GroupMut<'_> {
         );
         debug_assert_eq!(group.committed(), node.committed().map(|record| record.id));
         debug_assert_eq!(group.published_members, node.hard_state().last());
-        debug_assert_eq!(group.policy_deadline(now), steady.policy_deadline);
         debug_assert!(group.is_at_rest() && !diagnosis.is_due(now));
     }
 }

@@ -1,0 +1,16 @@
+//! Changes the heartbeat interval as `policy/pace.rs` chooses.
+
+use super::policy::Policy;
+use crate::member::driver::group::Group;
+use crate::member::driver::step::GroupMut;
+use crate::raft::node::Input;
+use crate::raft::types::Time;
+
+pub(super) struct Pacing;
+
+impl Policy for Pacing {
+    fn next_input(&mut self, group: &mut GroupMut<'_>, now: Time) -> Option<Input> {
+        let Group { pace, node, .. } = &mut *group.group;
+        pace.as_mut()?.change(now, node)
+    }
+}

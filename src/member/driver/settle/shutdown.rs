@@ -1,0 +1,19 @@
+//! Goes on with a shutdown that has waited for the admission of a member's new disk.
+
+use super::policy::Policy;
+use crate::member::driver::group::Group;
+use crate::member::driver::step::GroupMut;
+use crate::raft::node::Input;
+use crate::raft::types::Time;
+
+pub(super) struct DeferredShutdown;
+
+impl Policy for DeferredShutdown {
+    fn next_input(&mut self, group: &mut GroupMut<'_>, now: Time) -> Option<Input> {
+        group.group.resumes_shutdown(now).then_some(Input::Shutdown)
+    }
+
+    fn due_at(&self, group: &Group, _: Time) -> Time {
+        group.admission_wait_until.unwrap_or(Time::NEVER)
+    }
+}

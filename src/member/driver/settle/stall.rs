@@ -1,0 +1,40 @@
+//! Tracks a stall that asks for a handover, and resigns for one of commits. The core itself resigns
+//! for one of the disk.
+
+use super::policy::Policy;
+use crate::member::driver::group::Group;
+use crate::member::driver::step::GroupMut;
+use crate::observe::observer::HandoverReason;
+use crate::raft::event::Revocation;
+use crate::raft::node::{Control, Input};
+use crate::raft::types::Time;
+
+pub(super) struct Stall;
+
+impl Policy for Stall {
+    fn next_input(&mut self, group: &mut GroupMut<'_>, now: Time) -> Option<Input> {
+        let group = &mut *group.group;
+        if group.has_unhandled_failure() {
+            return None;
+        }
+
+        let Group { node, peers, commits, .. } = &*group;
+        let leads = node.lease().is_some_and(|lease| !lease.revoked);
+        let cannot_commit = leads && commits.should_resign(now, node, peers);
+        let has_stalled_disk = leads && node.should_yield_for_stall();
+
+        group.record_stall(now, has_stalled_disk, cannot_commit);
+        if !cannot_commit || group.defers_stall_handover(now) {
+            return None;
+        }
+
+        // A transfer needs the last record to be committed, so this leader can only resign.
+        group.commits.record_resignation(now, &group.node);
+        group.control(now, Control::AbandonCommit);
+        Some(Input::RevokeFor(Revocation::Resigning, HandoverReason::CommitStalled))
+    }
+
+    fn after_step(&mut self, group: &mut GroupMut<'_>, _: Time) {
+        group.group.limit_stall_drain();
+    }
+}
