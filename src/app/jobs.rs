@@ -229,7 +229,7 @@ impl Jobs {
         &self,
         lead: Leadership,
     ) -> impl Future<Output = Result<(), BoxError>> + Send + use<> {
-        lead.session.handle.running_work.declare_jobs(&self.names);
+        lead.session.link.running_work.declare_jobs(&self.names);
         tasks::run(self.clone(), lead)
     }
 }

@@ -39,12 +39,14 @@ mod order_box;
 mod peers;
 mod policy;
 mod run;
-mod run_gate;
 mod settle;
+mod standby;
 mod step;
 mod stop_reason;
+pub(crate) mod target;
 #[cfg(test)]
 mod tests;
+mod transfer;
 mod waiter;
 mod writer;
 
@@ -59,13 +61,12 @@ use tokio_util::sync::CancellationToken;
 
 pub(crate) use caller::Caller;
 use command::AddressCheck;
-pub(crate) use command::{Command, DrainChange, MemberChange, Transfer};
-pub use command::{OnStall, StartWhen, TransferDone};
+pub(crate) use command::{Command, DrainChange, MemberChange};
 #[cfg(feature = "jobs")]
 pub(crate) use error::leader_hint;
 pub use error::{
-    BoxError, GiveUp, LeadError, LossCause, MembershipError, ProclaimError, ResignError,
-    StartError, StatusError, TransferError,
+    GiveUp, LeadError, MembershipError, ProclaimError, ResignError, StartError, StatusError,
+    TransferError,
 };
 use mailbox::{Mail, MailSender};
 #[cfg(all(feature = "jobs", feature = "telemetry"))]
@@ -78,18 +79,17 @@ pub(crate) use order_box::{OrderReply, OrderRequest};
 pub(crate) use policy::applicants::Applicant;
 #[cfg(feature = "grpc")]
 pub(crate) use policy::bootstrap::Bootstrap;
-#[cfg(feature = "service")]
-pub(crate) use policy::restart::RUNTIME_BLOCKED;
 pub(crate) use policy::spread;
-pub(crate) use policy::standby::Standby;
-pub(crate) use policy::target::{self, Obstacle};
-#[cfg(feature = "jobs")]
-pub(crate) use run_gate::Hold;
-use run_gate::RunGate;
+pub(crate) use standby::Standby;
 pub use stop_reason::StopReason;
+pub(crate) use target::Obstacle;
+pub(crate) use transfer::Transfer;
+pub use transfer::TransferDone;
 
 use crate::host::clock::Clock;
 use crate::host::storage::Storage;
+use crate::member::work::link::Link;
+use crate::member::work::run_gate::RunGate;
 use crate::member::work::running::RunningWork;
 use crate::net::transport;
 use crate::net::transport::{AddressRule, AnyTransport, Health, HealthWatch, Inbox};
@@ -138,6 +138,8 @@ pub(crate) struct Handle {
     /// Cancelled when the group has shut down. For the last group, once all resources are released.
     pub(crate) ended: CancellationToken,
     pub(crate) gauges: Arc<Gauges>,
+    /// The group as its work sees it.
+    pub(crate) link: Arc<Link>,
     pub(crate) running_work: Arc<RunningWork>,
     pub(crate) run_gate: Arc<RunGate>,
     #[cfg(feature = "jobs")]
@@ -151,11 +153,6 @@ impl Handle {
     /// Sends a command. Returns whether the driver is still running.
     pub(crate) fn send(&self, command: Command) -> bool {
         self.mail.send(Mail::Command(self.group, command))
-    }
-
-    /// Whether both handles are to the same group of the same driver.
-    pub(crate) fn is_same(&self, other: &Handle) -> bool {
-        self.group == other.group && self.mail.is_same(&other.mail)
     }
 
     /// Sends a command and awaits its result. Returns `None` if the driver has stopped.

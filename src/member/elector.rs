@@ -42,6 +42,7 @@
 //! ```
 
 // Rustdoc lists methods in the order of their modules, so those that a service uses come first.
+mod transfer_outcome;
 mod views;
 
 mod lifetime;
@@ -78,14 +79,18 @@ use std::sync::atomic::{AtomicBool, Ordering};
 pub(crate) use crate::member::driver::StopReason;
 #[doc(no_inline)]
 pub use crate::member::driver::{
-    BoxError, Cause, Events, GiveUp, LeadError, LossCause, MembershipError, OnStall, ProclaimError,
-    ResignError, StartError, StartWhen, StatusError, TransferDone, TransferError, View, ViewWatch,
+    Cause, Events, GiveUp, LeadError, MembershipError, ProclaimError, ResignError, StartError,
+    StatusError, TransferDone, TransferError, View, ViewWatch,
 };
 pub use crate::member::driver::{DRAIN_LIMIT, HEARTBEATS_PER_TRACE};
 #[doc(no_inline)]
 pub use crate::member::work::backoff::{RETRY_MAX, RETRY_MIN};
 #[cfg(feature = "service")]
 pub(crate) use crate::member::work::news::ApplicationEvent;
+#[doc(no_inline)]
+pub use crate::member::work::{
+    choices::OnStall, choices::StartWhen, loss_cause::LossCause, poll::BoxError,
+};
 #[doc(no_inline)]
 pub use crate::net::transport::{Health, HealthWatch, Unready};
 #[doc(no_inline)]
@@ -154,7 +159,7 @@ debug_in_one_line!(Elector, |it| group: it.group().as_str(), node: it.shared.han
 /// The state that all clones of an [`Elector`] share. Dropping it shuts the group down.
 #[derive(Debug)]
 struct Shared {
-    handle: Handle,
+    handle: Arc<Handle>,
     group: GroupId,
     recent: Recent,
     /// The telemetry status to report, unless a `Spans` observer provides one.

@@ -53,7 +53,7 @@ mod timing;
 mod view;
 mod vote;
 
-use crate::raft::config::Config;
+use crate::raft::config::{Config, Timing};
 use crate::raft::event::{
     Change, EventKind, LeadershipEnd, LossOfLeader, LostLeader, Revocation, StopCause,
     TransferOutcome, Trigger,
@@ -165,6 +165,13 @@ impl Node {
 
         self.common.write_changes();
         std::mem::swap(&mut self.common.out, out);
+    }
+
+    /// The slower of the current and the configured timing, for waits that involve disks or work.
+    pub(crate) fn slowest_timing(&self) -> &Timing {
+        let in_force = self.timing();
+        let configured = &self.config().timing;
+        if in_force.heartbeat < configured.heartbeat { configured } else { in_force }
     }
 
     /// Returns the time at which to call `step` with [`Input::Tick`] next.

@@ -58,7 +58,7 @@ fn only_the_loop_writes_the_peer_table() {
     }));
 
     let imports = imports_within("src", "member/driver", &DRIVER_PARTS);
-    assert!(imports["policy/maintenance"].contains("policy/standby"), "imports are found");
+    assert!(imports["policy/maintenance"].contains("policy/spread"), "imports are found");
     for (unit, named) in imports.iter().filter(|(unit, _)| unit.contains('/')) {
         assert!(!named.contains("group"), "{unit} reaches the peer table through `Group`");
     }

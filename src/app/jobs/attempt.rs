@@ -12,9 +12,10 @@ use super::machine::{End, Start};
 use super::plan::Plan;
 use super::span::AttemptSpan;
 use super::store::Claim;
-use crate::member::driver::{LossCause, OnStall};
 use crate::member::elector::{Leadership, WorkFailure};
+use crate::member::work::choices::OnStall;
 use crate::member::work::lease_cell::OnHandover;
+use crate::member::work::loss_cause::LossCause;
 use crate::member::work::news::WorkEnd;
 use crate::member::work::running::Overrun;
 use crate::member::work::session::attempts::AttemptLimits;
@@ -212,7 +213,7 @@ impl Running {
         let attempt = Attempt {
             job: start.job,
             number: start.attempt,
-            lead: Leadership::non_owning(session.clone(), lead.started_when()),
+            lead: Leadership::non_owning(session.clone(), lead.handle.clone(), lead.started_when()),
             context: span.context(),
             work_timeout: silence_limit,
             due: start.due,

@@ -6,7 +6,7 @@ use super::machine::Report;
 use super::plan::Plan;
 use super::short_error;
 use crate::host::error_text::one_line;
-use crate::member::driver::Command;
+use crate::member::work::link::Message;
 use crate::member::work::session::Session;
 use crate::observe::job_table::{Loss, OrderRecord, Outcome, Reason, Table, WallTime};
 use crate::observe::reports::{JobAttempt, JobDeclared, JobLost, JobOrdered};
@@ -83,7 +83,7 @@ pub(super) fn order(session: &Session, order: &OrderRecord, context: TraceContex
 
     let JobOrderStatus { id, job, action, by, at, due, result, error } = JobOrderStatus::new(order);
     let report = JobOrdered { id, job, action, by, at: Some(at), due, result, error };
-    session.send(Command::Report { content: Box::new(report.into()), trigger: context });
+    session.send(Message::Report { content: Box::new(report.into()), trigger: context });
 }
 
 /// Logs how an attempt ended.

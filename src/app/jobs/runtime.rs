@@ -20,7 +20,7 @@ pub(in crate::app) async fn while_runtime_lasts<T>(
     work: impl Future<Output = T>,
 ) -> T {
     let session = &lead.session;
-    let running_work = &session.handle.running_work;
+    let running_work = &session.link.running_work;
     let mut work = pin!(work);
     let mut has_seen_stop = false;
 
@@ -44,7 +44,7 @@ pub(in crate::app) async fn while_runtime_lasts<T>(
 
 /// Whether this is the work of a `Service`, and the current runtime has begun to shut down.
 pub(in crate::app) fn has_lost_runtime(lead: &Leadership) -> bool {
-    lead.session.handle.running_work.is_service() && is_runtime_gone()
+    lead.session.link.running_work.is_service() && is_runtime_gone()
 }
 
 /// Whether the current runtime has begun to shut down.

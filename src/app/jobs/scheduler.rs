@@ -121,7 +121,7 @@ pub async fn schedule(
             _ = lead.lost(), if was_valid => {}
             () = attempts.closed(), if was_open => {}
             () = lead.session.lease.cut_off.cancelled(), if !was_cut_off => {}
-            () = lead.session.handle.orders.arrival() => {}
+            () = lead.handle.orders.arrival() => {}
             () = requests::health_changed(&mut scheduler.health) => {}
             Ok(()) = scheduler.is_blocked.changed() => {}
             () = watchdog::until(wake_at, lead.session.lease.clock()) => {}
@@ -138,7 +138,7 @@ impl<'a> Scheduler<'a> {
     ) -> Result<Scheduler<'a>, WorkFailure> {
         let session = &lead.session;
         session.lease.reserve_cleanup(plan.cleanup);
-        let mut store = Store::open(session).ok_or_else(|| {
+        let mut store = Store::open(lead).ok_or_else(|| {
             WorkFailure::of_error("other jobs run under this leadership: put all jobs in one list")
         })?;
 
@@ -315,7 +315,7 @@ impl<'a> Scheduler<'a> {
     }
 
     fn publish_own_attempt(&self, job: usize, end: &End, now: Now) {
-        let mut all = self.lead.session.handle.running_work.own_attempts();
+        let mut all = self.lead.session.link.running_work.own_attempts();
         let own = all.entry(self.plan.jobs[job].name.clone()).or_default();
         match end.reason {
             Reason::Succeeded => own.succeeded = Some(now.monotonic),
@@ -431,7 +431,7 @@ impl Drop for Scheduler<'_> {
     fn drop(&mut self) {
         let session = &self.lead.session;
         session.lease.set_awaits_runs(false);
-        session.handle.run_gate.release();
+        self.lead.handle.run_gate.release();
         self.withdraw_waits();
 
         // At the drain limit, the scheduler is dropped before its attempts can report.

@@ -28,7 +28,7 @@ pub(super) async fn run(
     elector: Elector,
     health: HealthWatch,
 ) -> Result<(), BoxError> {
-    if !lead.session.is_of(elector.driver().0) {
+    if !lead.session.is_of(&elector.driver().0.link) {
         let cause = "job \"requests\" was made for another elector: make a `Requests` for each";
         return Err(GiveUp::new(cause).into());
     }

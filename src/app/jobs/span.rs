@@ -47,7 +47,7 @@ mod traced {
             start: &Start,
         ) -> AttemptSpan {
             let session = &lead.session;
-            let observers = session.handle.observers.clone();
+            let observers = lead.handle.observers.clone();
 
             let attempt = JobAttempt {
                 who: &session.who,
@@ -61,7 +61,7 @@ mod traced {
             };
 
             // The span is ended on the observers' thread. Start none while that has a backlog.
-            let gauges = session.handle.gauges.driver_gauges();
+            let gauges = session.link.gauges.driver_gauges();
             let span = if observers.admit() { attempt.start(gauges) } else { None };
             let has_ended = AtomicBool::new(false);
             AttemptSpan {

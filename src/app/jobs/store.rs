@@ -6,7 +6,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use tokio::sync::OwnedMutexGuard;
 
-use crate::member::driver::{Caller, Command, ProclaimError};
+use crate::member::driver::{Caller, Command, Handle, ProclaimError};
+use crate::member::elector::Leadership;
 use crate::member::work::session::Session;
 use crate::observe::job_table::{Table, VERSION};
 use crate::raft::record::PROCLAIMED_LEN_MAX;
@@ -19,6 +20,7 @@ pub(super) type Claim = Arc<OwnedMutexGuard<()>>;
 #[derive(Debug)]
 pub(super) struct Store {
     session: Arc<Session>,
+    handle: Arc<Handle>,
     pub(super) claim: Claim,
     /// The value that the next write replaces.
     value: Bytes,
@@ -29,10 +31,12 @@ pub(super) struct Store {
 
 impl Store {
     /// Returns `None` if another scheduler, or one of its attempts, still holds this term's claim.
-    pub(super) fn open(session: &Arc<Session>) -> Option<Store> {
+    pub(super) fn open(lead: &Leadership) -> Option<Store> {
+        let session = &lead.session;
         let claim = session.claim_jobs()?;
         Some(Store {
             session: session.clone(),
+            handle: lead.handle.clone(),
             claim,
             value: session.proclaimed(),
             is_usable: true,
@@ -77,7 +81,7 @@ impl Store {
         &mut self,
         value: Bytes,
     ) -> impl Future<Output = Result<(), ProclaimError>> + Send + use<> {
-        let session = self.session.clone();
+        let (handle, term) = (self.handle.clone(), self.session.lease.term);
         let replaced = std::mem::replace(&mut self.value, value.clone());
 
         async move {
@@ -86,7 +90,7 @@ impl Store {
             }
 
             let (caller, outcome) = Caller::new();
-            session.send(Command::CommitJobs { term: session.lease.term, replaced, value, caller });
+            handle.send(Command::CommitJobs { term, replaced, value, caller });
             outcome.await.unwrap_or(Err(ProclaimError::Stopped))
         }
     }

@@ -79,7 +79,7 @@ fn spawn(work: &Work, attempt: Attempt, fatal: &UnboundedSender<BoxError>) -> st
 
     if work.is_blocking {
         clock.spawn_blocking("hustings-job", task)
-    } else if session.handle.running_work.is_service() {
+    } else if session.link.running_work.is_service() {
         spawn_isolated("hustings-job", task)
     } else {
         clock.spawn(task);

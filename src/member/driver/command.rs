@@ -3,93 +3,32 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
 use super::StopReason;
 use super::caller::Caller;
-use super::error::{
-    LossCause, MembershipError, ProclaimError, ResignError, StatusError, TransferError,
-};
+use super::error::{MembershipError, ProclaimError, ResignError, StatusError};
 use super::policy::applicants::Applicant;
 use super::policy::spread::GroupReport;
-use crate::member::work::guard::{Delivery, Guard, SessionId};
+use super::transfer::Transfer;
+use crate::member::work::choices::StartWhen;
+use crate::member::work::guard::{Delivery, SessionId};
 use crate::member::work::lease_cell::OnHandover;
-use crate::member::work::news::{ApplicationEvent, EndedRun, RuntimeState};
+use crate::member::work::link::Message;
+use crate::member::work::loss_cause::LossCause;
 use crate::observe::observer::{CollectiveState, HandoverReason, STATUS_LEN_MAX};
-use crate::observe::reports::Report;
 use crate::raft::event::Change;
 use crate::raft::types::{NodeId, Term, TraceContext};
-
-/// When a newly elected leader may start its work.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
-#[non_exhaustive]
-pub enum StartWhen {
-    /// Once the leases of all former leaders have ended, so that no other node can act as leader.
-    /// The default, for work that needs mutual exclusion.
-    #[default]
-    Exclusive,
-    /// As soon as this node is elected and its no-op is committed. A former leader's lease may
-    /// still be valid, so every write of the work must carry the fencing token. Only the first
-    /// work of a new cluster waits, because its tokens begin again.
-    ///
-    /// While such work waits, its member [elects early](crate::ElectorBuilder::early_election), so
-    /// the restart of a proxy moves the work.
-    Elected,
-}
-
-/// The action taken when work reports no progress within its `work_timeout`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-#[non_exhaustive]
-pub enum OnStall {
-    /// Log a warning, and let the work continue.
-    Warn,
-    /// Log a warning, and give up leadership. The work is asked to stop, and is dropped at the
-    /// drain limit. It then starts again on a member that is willing to lead.
-    HandOver,
-}
-
-/// The result of a completed leadership transfer.
-#[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct TransferDone {
-    /// The new leader.
-    pub to: NodeId,
-}
 
 #[derive(Debug)]
 pub(crate) enum Command {
     /// Once work may begin, hand out the guard: the handle that a term's work holds while it runs.
     Lead {
         when: StartWhen,
-        caller: Caller<Delivery>,
+        caller: oneshot::Sender<Delivery>,
     },
-    /// A `Lead` call was cancelled.
-    WaiterGone,
-    /// `hustings trial` tests a new release here, so an older failure must not keep the work away.
-    Trial,
-    /// The `Lead` call that was to get this guard was cancelled. Offer it to the next one.
-    Unclaimed {
-        guard: Arc<Guard>,
-    },
-    /// One call's work has ended. Other calls may still work in the same term.
-    RunEnded(EndedRun),
-    /// The last guard of this term was dropped.
-    WorkEnded {
-        term: Term,
-    },
-    /// Give a report of the work to the observers. `trigger` is the span that caused it, if any.
-    Report {
-        content: Box<Report>,
-        trigger: TraceContext,
-    },
-    WorkPanicked,
-    /// The work of a `Service` never starts again in this process.
-    ServiceGaveUp,
-    Application(ApplicationEvent),
-    #[cfg_attr(not(feature = "service"), allow(dead_code))]
-    Runtime(RuntimeState),
-    /// A guard has lapsed while the core still leads, or work has stalled or recovered.
-    Recheck,
+    Work(Message),
     /// Campaign at once, under the caller's trace context.
     Campaign {
         context: TraceContext,
@@ -104,7 +43,7 @@ pub(crate) enum Command {
     Resign {
         reason: HandoverReason,
         term: Option<Term>,
-        caller: Option<Caller<Result<(), ResignError>>>,
+        caller: Caller<Result<(), ResignError>>,
     },
     Transfer(Transfer),
     Proclaim {
@@ -146,29 +85,12 @@ pub(crate) enum Command {
     SetDrained(DrainChange),
     /// A drain waits for the runs of other groups. Act as drained in this one, while that is repeated.
     DrainProvisionally,
-    SetStatus {
-        status: Option<Arc<str>>,
-        of_work: Option<SessionId>,
-    },
     /// Return a token that fires when the resignation calls in flight end. Unanswered without any.
     AwaitResignation {
         caller: Caller<CancellationToken>,
     },
     /// Let the work finish, hand over, and stop the group.
     Shutdown(StopReason),
-}
-
-/// A request to transfer leadership. If `term` is set, only in that term.
-#[derive(Debug)]
-pub(crate) struct Transfer {
-    pub(crate) term: Option<Term>,
-    /// The successor. `None` selects the best one.
-    pub(crate) to: Option<NodeId>,
-    pub(crate) reason: HandoverReason,
-    /// Refuse with `RunInProgress` instead of cutting a run off, and hold new long runs back.
-    pub(crate) spares_runs: bool,
-    pub(crate) context: TraceContext,
-    pub(crate) caller: Caller<Result<TransferDone, TransferError>>,
 }
 
 /// A request to drain or undrain this member. The result says whether the change is durable.
@@ -209,6 +131,6 @@ impl Command {
             return Err(StatusError::TooLong { len: status.len(), max: STATUS_LEN_MAX });
         }
         let status = if status.is_empty() { None } else { Some(Arc::from(status)) };
-        Ok(Command::SetStatus { status, of_work })
+        Ok(Command::Work(Message::SetStatus { status, of_work }))
     }
 }

@@ -1,19 +1,18 @@
 //! The errors of the elector's API: one enum for each operation.
 
-use std::sync::LazyLock;
-
 use crate::host::error_text;
 use crate::host::panics::panic_message;
 use crate::host::secrets::without_passwords;
 use crate::host::storage::StorageError;
+use crate::member::work::loss_cause::LossCause;
+use crate::member::work::poll::BoxError;
 use crate::net::transport::TransportError;
 use crate::observe::conditions::PeerState;
 use crate::observe::journal::JournalError;
 use crate::raft::codes::codes;
 use crate::raft::config::ConfigError;
-use crate::raft::event::{LeadershipEnd, Revocation};
 use crate::raft::node::{MembershipRefused, TransferRefused};
-use crate::raft::types::error_marker::{GivenUp, Marked, Marker};
+use crate::raft::types::error_marker::GivenUp;
 use crate::raft::types::{GroupId, NameError, NodeId};
 
 /// A `main` that returns an error prints its `Debug`, so that shows the message and its advice.
@@ -28,9 +27,6 @@ macro_rules! debug_as_display {
 }
 
 debug_as_display!(StartError LeadError ResignError StatusError TransferError ProclaimError MembershipError);
-
-/// Any error that the application's work returns.
-pub type BoxError = Box<dyn std::error::Error + Send + Sync>;
 
 /// Returns the end of a "does not lead" message, which names the leader.
 pub(crate) fn leader_hint(leader: &Option<NodeId>) -> String {
@@ -213,109 +209,6 @@ codes! {
     impl LeadError {
         Work => "work",
         Stopped => "stopped",
-    }
-}
-
-/// Why leadership was lost, or is being given up.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-#[non_exhaustive]
-pub enum LossCause {
-    /// The term ended for this reason.
-    Ended(LeadershipEnd),
-    /// The lease is about to lapse: no quorum acknowledged in time. The node resigns when the work
-    /// has ended.
-    LeaseLapsed,
-    /// The user asked to resign; the node leads until the work has ended.
-    Resigning,
-    /// The user asked to hand over; the node leads until the work has ended.
-    Transferring,
-    /// The user asked to shut down; the node leads until the work has ended.
-    ShuttingDown,
-    /// The leader's work has ended, or the last handle that kept the leadership was dropped.
-    WorkEnded,
-    /// The work reported no progress for too long (`OnStall::HandOver`); the node leads until the
-    /// work has ended.
-    WorkStalled,
-    /// The elector has stopped, so nothing renews the lease.
-    Stopped,
-    /// The work was asked to stop, and did not end within
-    /// [`drain_limit`](crate::elector::ElectorBuilder::drain_limit). Only
-    /// [`Leadership::lease_lost`](crate::elector::Leadership::lease_lost) returns this.
-    DrainLimit,
-}
-
-codes! {
-    impl LossCause {
-        Ended(end) => end.code(),
-        LeaseLapsed => "lease_lapsed",
-        Resigning => "resigning",
-        Transferring => "transferring",
-        ShuttingDown => "shutting_down",
-        WorkEnded => "work_ended",
-        WorkStalled => "work_stalled",
-        Stopped => "stopped",
-        DrainLimit => "drain_limit",
-    }
-}
-
-impl LossCause {
-    const WITHOUT_FIELDS: [LossCause; 8] = [
-        LossCause::LeaseLapsed,
-        LossCause::Resigning,
-        LossCause::Transferring,
-        LossCause::ShuttingDown,
-        LossCause::WorkEnded,
-        LossCause::WorkStalled,
-        LossCause::Stopped,
-        LossCause::DrainLimit,
-    ];
-
-    pub(super) fn of(revocation: Revocation) -> LossCause {
-        match revocation {
-            Revocation::WorkEnded => LossCause::WorkEnded,
-            Revocation::WorkStalled => LossCause::WorkStalled,
-            Revocation::Resigning => LossCause::Resigning,
-            Revocation::Transferring => LossCause::Transferring,
-            Revocation::ShuttingDown => LossCause::ShuttingDown,
-            Revocation::LeaseLapsed => LossCause::LeaseLapsed,
-            Revocation::StorageStalled => LossCause::Ended(LeadershipEnd::StorageStalled),
-        }
-    }
-
-    /// The cause to pass to the core when the driver has revoked a lease.
-    pub(super) fn revocation(self) -> Revocation {
-        match self {
-            LossCause::WorkEnded => Revocation::WorkEnded,
-            LossCause::WorkStalled => Revocation::WorkStalled,
-            LossCause::Resigning => Revocation::Resigning,
-            LossCause::Transferring => Revocation::Transferring,
-            LossCause::ShuttingDown => Revocation::ShuttingDown,
-            LossCause::LeaseLapsed
-            | LossCause::Stopped
-            | LossCause::DrainLimit
-            | LossCause::Ended(_) => Revocation::LeaseLapsed,
-        }
-    }
-}
-
-impl std::fmt::Display for LossCause {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.pad(self.code())
-    }
-}
-
-impl std::error::Error for LossCause {
-    fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
-        static MARKERS: LazyLock<Vec<Marked>> = LazyLock::new(|| {
-            let ends = LeadershipEnd::ALL.iter().copied().map(LossCause::Ended);
-            let causes = ends.chain(LossCause::WITHOUT_FIELDS);
-            causes.map(|cause| Marked(Marker::LeadershipEnded, cause.code())).collect()
-        });
-
-        match MARKERS.iter().find(|Marked(_, text)| *text == self.code()) {
-            Some(marked) => Some(marked),
-            None => Some(&Marker::LeadershipEnded),
-        }
     }
 }
 

@@ -4,21 +4,18 @@
 
 mod handover;
 mod outcomes;
-mod stall;
-mod work;
 
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use tokio::sync::watch;
 
 use super::calls::ReplyRoute;
-use super::error::LossCause;
 use super::monitor::diagnosis::Diagnosis;
 use super::monitor::heartbeats::HeartbeatSampler;
 use super::monitor::members::MemberMonitor;
-use super::monitor::observers::{Observed, Observers};
+use super::monitor::observers::Observed;
 use super::monitor::stalls::Stalls;
 use super::monitor::view::{self, Cause, EventSender, View};
 use super::options::Options;
@@ -28,17 +25,15 @@ use super::policy::applicants::Applicants;
 use super::policy::commits::Commits;
 use super::policy::maintenance::Maintenance;
 use super::policy::pace::Pace;
-use super::policy::restart::{FailedRuntime, Survey};
 use super::policy::willingness::WillingnessTracker;
-use super::run_gate::RunGate;
+use super::standby::NoWork;
 use crate::host::clock::Clock;
 use crate::member::driver::waiter::Waiter;
-use crate::member::work::guard::Guard;
-use crate::member::work::lease_cell::LeaseCell;
-use crate::member::work::lifecycle::Lifecycle;
+use crate::member::work::link::Link;
+use crate::member::work::news::WorkEnd;
 use crate::member::work::running::RunningWork;
-use crate::raft::config::Timing;
-use crate::raft::event::{Change, ChangeOutcome, Event, EventKind, Revocation, Role};
+use crate::member::work::supervisor::Supervisor;
+use crate::raft::event::{Change, ChangeOutcome, Event, EventKind, Role};
 use crate::raft::message::{HandoverNote, Willingness};
 use crate::raft::node::{Control, Input, Node, Output};
 use crate::raft::record::{Member, RecordId};
@@ -54,15 +49,6 @@ pub(crate) struct Published {
     pub(crate) events: Arc<EventSender>,
     pub(crate) proclaimed: watch::Sender<Option<Bytes>>,
     pub(crate) members: watch::Sender<Vec<Member>>,
-}
-
-/// Running work. It may outlast the leadership whose lease it has.
-#[derive(Debug)]
-struct Work {
-    lease: Arc<LeaseCell>,
-    guard: Weak<Guard>,
-    /// The lease has ended, and the log has said so if the application still ran.
-    overrun_checked: bool,
 }
 
 /// The results of the last full step, while only heartbeats have followed: see `settle/steady.rs`.
@@ -97,25 +83,15 @@ pub(super) struct Group {
     /// The state of planned handovers: requested transfers, drains and failback.
     pub(super) maintenance: Maintenance,
     pub(super) commits: Commits,
-    pub(super) run_gate: Arc<RunGate>,
     #[cfg(feature = "jobs")]
     pub(super) orders: Arc<super::order_box::OrderBox>,
-    stalled_since: stall::StalledSince,
-    /// The work's state, failures and backoff.
-    pub(super) lifecycle: Lifecycle,
-    /// The time for which the tokio runtime of a `Service` had run no task when that was reported.
-    pub(super) runtime_blocked_for: Option<Duration>,
-    pub(super) failed_runtime: Option<FailedRuntime>,
-    /// The other members' states, while work is stuck here or the runtime is blocked.
-    pub(super) survey: Option<Box<Survey>>,
+    pub(super) work: Supervisor,
     pub(super) switches: Switches,
     /// The newest change of leader whose reason is known: the term that it ends, and why.
     pub(super) handover: Option<(Term, HandoverNote)>,
     pub(super) pace: Option<Pace>,
     pub(super) stalls: Stalls,
     pub(super) steady: Option<Steady>,
-    /// Work has panicked, and no call has waited for leadership since.
-    pub(super) has_panicked: bool,
     /// The core has been given `Input::Paused` for the current pause.
     pub(super) pause_reported: bool,
     /// A follower's election timeout is deferred until then: see [`Group::notice_pause`].
@@ -124,25 +100,17 @@ pub(super) struct Group {
     stall_check_at: Time,
     published: Published,
     committed: Option<RecordId>,
-    /// The record on the disk at the start was written by a leader.
-    had_leader_at_start: bool,
     /// The members of the latest record.
     listed: Vec<NodeId>,
     /// The record whose members the inbox knows.
     pub(super) published_members: Option<RecordId>,
-    /// The lease of the current leadership, shared with its guards.
-    lease: Option<Arc<LeaseCell>>,
-    work: Option<Work>,
-    /// A guard that has come back, because its call was cancelled before it accepted the guard.
-    pub(super) returned_guard: Option<Arc<Guard>>,
-    pub(super) running_work: Arc<RunningWork>,
     clock: Clock,
     /// A shutdown has begun.
     pub(super) is_leaving: bool,
     pub(super) shutdown_deadline: Time,
     /// A shutdown waits until then for the admission of a disk.
     pub(super) admission_wait_until: Option<Time>,
-    /// The API calls that wait for leadership, or for the outcome of a command.
+    /// The API calls that wait for the outcome of a command.
     waiters: Vec<Waiter>,
     pub(super) willingness: WillingnessTracker,
 }
@@ -184,21 +152,24 @@ impl Group {
 
         diagnosis.reports.record_settings(node.config(), options.drain_limit);
 
+        let link = Link {
+            outbox: route.mail.outbox(route.group),
+            running_work: running_work.clone(),
+            proclaimed: published.proclaimed.subscribe(),
+            gauges: route.gauges.clone(),
+        };
+        let work = Supervisor::new(link, &node, options.drain_limit, clock.clone());
+
         Group {
             index: route.group,
             route: Arc::new(route),
             id: node.config().group.clone(),
             listed,
-            had_leader_at_start: record.is_some_and(|record| record.id.term.0 > 0),
             pace: Pace::of(&node),
             stalls: Stalls::default(),
             steady: None,
             node,
-            members: MemberMonitor::new(running_work.clone()),
-            lifecycle: Lifecycle::new(running_work.clone()),
-            runtime_blocked_for: None,
-            failed_runtime: None,
-            survey: None,
+            members: MemberMonitor::new(running_work),
             switches: Switches::default(),
             handover: None,
             heartbeats,
@@ -208,21 +179,15 @@ impl Group {
             applicants: Applicants::default(),
             maintenance: Maintenance::new(options.clone()),
             commits: Commits::default(),
-            run_gate: Arc::default(),
             #[cfg(feature = "jobs")]
             orders: Arc::default(),
-            stalled_since: stall::StalledSince::default(),
-            has_panicked: false,
             pause_reported: false,
             listen_until: Time::ZERO,
             stall_check_at: Time::NEVER,
             published,
             committed: None,
             published_members: None,
-            lease: None,
-            work: None,
-            returned_guard: None,
-            running_work,
+            work,
             options,
             clock,
             is_leaving: false,
@@ -240,7 +205,7 @@ impl Group {
     /// Publishes a step's outcome to guards and users. Call before sending its messages, so that
     /// work loses its lease before a peer can learn of a step-down (E5).
     pub(super) fn publish(&mut self, events: &[Event]) {
-        self.publish_lease(events);
+        self.work.publish_lease(&self.node, events);
         let advertised = self.advertisement.of_leader(&self.node);
         view::publish(&self.node, events, advertised, &self.published.view);
 
@@ -259,38 +224,6 @@ impl Group {
         }
     }
 
-    /// Copies the core's lease to the cell that the work reads. Each term gets a new cell.
-    pub(super) fn publish_lease(&mut self, events: &[Event]) {
-        let term = self.node.term();
-        let lease = self.node.lease();
-        if let Some(former) = self.lease.take_if(|former| lease.is_none() || former.term != term) {
-            // F2: the old term is lost before the new one can be handed out.
-            former.lose(loss_cause(events).unwrap_or(LossCause::Stopped));
-        }
-
-        let Some(lease) = lease else { return };
-        let timing = self.node.timing();
-        let limit = self.options.drain_limit;
-        let cell = self.lease.get_or_insert_with(|| {
-            Arc::new(LeaseCell::new(term, timing, limit, self.clock.clone()))
-        });
-
-        if lease.revoked && !cell.is_over() {
-            cell.revoke(revocation_cause(events).unwrap_or(LossCause::Stopped));
-        }
-        // Notes the previous leader and the time without one, for telemetry.
-        cell.takeover.observe(events, self.had_leader_at_start);
-        let was_endless = cell.end() == Time::NEVER;
-        cell.publish(lease, timing.margin());
-        if was_endless && lease.end != Time::NEVER && !lease.revoked {
-            cell.watch_end();
-        }
-
-        if events.iter().any(is_storage_revocation) {
-            self.limit_stall_drain();
-        }
-    }
-
     pub(super) fn publish_events(&self, events: &[Event]) {
         if !events.is_empty()
             && let Some(sender) = self.published.events.get().filter(|to| to.receiver_count() > 0)
@@ -305,48 +238,29 @@ impl Group {
     pub(super) fn fixed_deadline(&self, now: Time) -> Time {
         self.shutdown_deadline
             .min(self.diagnosis.next_at(&self.node, &self.peers))
-            .min(self.survey.as_deref().map_or(Time::NEVER, Survey::ask_at))
+            .min(self.work.survey_due())
             .min(self.diagnosis.reports.alive_at())
-            .min(self.lifecycle.application.changes_at(now))
+            .min(self.work.lifecycle.application.changes_at(now))
     }
 
     /// The first of the deadlines that heartbeats postpone.
     pub(super) fn heartbeat_deadline(&self) -> Time {
-        self.node_deadline().min(self.stall_check_at).min(self.lease_deadline())
-    }
-
-    /// When the lease of running work next needs the loop.
-    pub(super) fn lease_deadline(&self) -> Time {
-        let Some(work) = &self.work else { return Time::NEVER };
-        let deadline = work.lease.wake_at().min(self.drained_at());
-        if work.overrun_checked { deadline } else { deadline.min(work.lease.end()) }
+        self.node_deadline().min(self.stall_check_at).min(self.work.lease_deadline(&self.node))
     }
 
     /// Whether no API call, transfer or shutdown waits for something that a heartbeat may bring.
     /// Only then may heartbeats take the short step in `settle/steady.rs`.
     pub(super) fn is_at_rest(&self) -> bool {
-        if self.is_leaving
-            || self.maintenance.requested.is_some()
-            || self.stalled_since.is_stalled()
-        {
+        if self.is_leaving || self.maintenance.requested.is_some() || self.work.is_stalled() {
             return false;
         }
-        match self.node.lease() {
-            Some(lease) => !lease.revoked && self.waiters.is_empty(),
-            None => self.waiters.iter().all(|waiter| matches!(waiter, Waiter::Lead { .. })),
-        }
+        self.waiters.is_empty()
+            && self.node.lease().is_none_or(|lease| !lease.revoked && !self.work.has_calls())
     }
 
     pub(super) fn observed(&mut self) -> Observed<'_> {
-        let Group { index, node, peers, lease, members, heartbeats, .. } = self;
-        Observed { index: *index, node, peers, lease: lease.as_ref(), members, heartbeats }
-    }
-
-    /// The slower of the current and the configured timing, for waits that involve disks or work.
-    pub(super) fn slowest_timing(&self) -> &Timing {
-        let in_force = self.node.timing();
-        let configured = &self.node.config().timing;
-        if in_force.heartbeat < configured.heartbeat { configured } else { in_force }
+        let Group { index, node, peers, work, members, heartbeats, .. } = self;
+        Observed { index: *index, node, peers, lease: work.lease(), members, heartbeats }
     }
 
     /// When the core wants its next tick. After a pause a follower listens first.
@@ -406,59 +320,27 @@ impl Group {
     /// Whether the loop may postpone this group's deadline while too many groups campaign at once.
     /// A campaign can wait, but the end of work and a shutdown cannot.
     pub(super) fn can_wait(&self) -> bool {
-        self.node.role() == Role::Follower && self.work.is_none() && !self.is_leaving
+        self.node.role() == Role::Follower && !self.work.is_running() && !self.is_leaving
     }
 
-    /// Revokes the lease shortly before its end, and reports work that overruns it.
-    pub(super) fn tick(&mut self, now: Time, observers: &mut Observers) {
-        let Some(work) = &mut self.work else { return };
-        work.lease.tick(now);
-
-        if now < work.lease.end() || work.overrun_checked {
-            return;
-        }
-        work.overrun_checked = true;
-
-        if self.running_work.runs_application() {
-            let group = self.id.clone();
-            let term = work.lease.term.0;
-            observers.log(move || {
-                tracing::warn!(
-                    target: "hustings::election", %group, term,
-                    "the work is still running after its lease ended: only the fencing token protects its writes"
-                );
-            });
-        }
+    /// Whether to campaign at the first evidence of the leader's crash, which may be a proxy's
+    /// restart. Only work that starts at election gains by that: any other waits out the lease.
+    pub(super) fn wants_early_election(&self) -> bool {
+        self.options.early_election || self.work.starts_at_election()
     }
 
-    /// Why the lease has ended for the work, if the core does not know it yet. The core must then
-    /// end the leadership (E11).
-    pub(super) fn lapsed(&self) -> Option<Revocation> {
-        let lease = self.lease.as_ref().filter(|lease| lease.is_over())?;
-        if self.node.lease()?.revoked {
+    /// Why this leader runs no work and will start none, if that is so.
+    pub(super) fn idle_reason(&self) -> Option<NoWork> {
+        let established = self.node.lease().is_some_and(|lease| lease.committed_at != Time::NEVER);
+        if !established || self.is_leaving || self.work.is_running() {
             return None;
         }
-        Some(lease.stop_cause().map_or(Revocation::LeaseLapsed, LossCause::revocation))
-    }
 
-    /// Whether work that was asked to stop runs past its deadline, while this node still leads.
-    pub(super) fn drain_expired(&self, now: Time) -> bool {
-        now >= self.drained_at()
-    }
-
-    /// When the driver stops waiting for work that was asked to stop: a little after its deadline.
-    fn drained_at(&self) -> Time {
-        let (Some(work), Some(lease)) = (&self.work, &self.lease) else { return Time::NEVER };
-        if !Arc::ptr_eq(&work.lease, lease) || self.node.is_handing_over() {
-            return Time::NEVER;
+        match (self.maintenance.standby(), self.work.lifecycle.end_in(self.node.term())) {
+            (Some(standby), _) => Some(NoWork::Standby(standby)),
+            (None, Some((WorkEnd::FinishedUntilNextTerm, _))) => Some(NoWork::Finished),
+            (None, _) => (!self.work.is_wanted()).then_some(NoWork::Unwanted),
         }
-
-        // Embedded work that is stuck will not end, and each heartbeat delays its successor.
-        let is_stuck = self.lifecycle.is_stuck() && !self.lifecycle.application.has_clients();
-        if is_stuck || lease.is_cut_off_for_exit() {
-            return lease.drained_at(Duration::ZERO);
-        }
-        lease.drained_at(self.slowest_timing().election_timeout_min)
     }
 
     pub(super) fn set_fit(&mut self, fit: bool, why: String) {
@@ -484,17 +366,15 @@ impl Group {
     pub(super) fn set_drained_until(&mut self, until: Option<Time>) {
         self.maintenance.drained_until = until;
         self.willingness.set_standby(self.maintenance.standby());
+        self.work.is_on_standby = self.maintenance.standby().is_some();
     }
 
     /// Returns the input that updates the core's willingness to lead, if that has changed.
     pub(super) fn willingness_input(&mut self, now: Time) -> Option<Input> {
-        let wanted = self.is_wanted();
-        self.willingness.has_failed = self.lifecycle.has_failed_recently();
-        self.willingness.has_given_up = self.lifecycle.application.has_given_up;
-
-        // Work that runs may be what blocks the runtime, so it keeps its leadership.
-        let is_blocked_and_idle = self.runtime_blocked_for.is_some() && self.work.is_none();
-        self.willingness.is_runtime_blocked = is_blocked_and_idle || self.failed_runtime.is_some();
+        let wanted = self.work.is_wanted();
+        self.willingness.has_failed = self.work.lifecycle.has_failed_recently();
+        self.willingness.has_given_up = self.work.lifecycle.application.has_given_up;
+        self.willingness.is_runtime_blocked = self.work.is_runtime_unfit();
         self.willingness.next_input(now, wanted, self.node.timing().heartbeat)
     }
 
@@ -537,7 +417,7 @@ impl Group {
         let drain_limit = self.options.drain_limit;
         self.control(now, Control::Linger { signalled_ago, limit: drain_limit });
 
-        let limit = drain_limit.saturating_add(self.slowest_timing().election_timeout_max * 2);
+        let limit = drain_limit.saturating_add(self.node.slowest_timing().election_timeout_max * 2);
         self.is_leaving = true;
         self.shutdown_deadline = self.shutdown_deadline.min(now + limit);
     }
@@ -555,16 +435,6 @@ impl Group {
     pub(super) fn resumes_shutdown(&mut self, now: Time) -> bool {
         let is_over = |until: &mut Time| now >= *until || !self.node.is_admitting_disk();
         self.admission_wait_until.take_if(is_over).is_some()
-    }
-
-    /// Whether `lease` belongs to the current leadership. It may be revoked already.
-    pub(super) fn holds_lease(&self, lease: &Arc<LeaseCell>) -> bool {
-        self.lease.as_ref().is_some_and(|current| Arc::ptr_eq(current, lease))
-    }
-
-    /// The current lease, if `term` is its term or `None`.
-    pub(super) fn lease_in(&self, term: Option<Term>) -> Option<Arc<LeaseCell>> {
-        self.lease.clone().filter(|lease| term.is_none_or(|term| term == lease.term))
     }
 
     pub(super) fn committed(&self) -> Option<RecordId> {
@@ -585,37 +455,16 @@ impl Group {
             return;
         }
         let mut waiters = std::mem::take(&mut self.waiters);
-        waiters.retain_mut(|waiter| !waiter.answer(self, events));
+        waiters.retain_mut(|waiter| !waiter.is_gone() && !waiter.answer(self, events));
         self.waiters = waiters;
     }
 }
 
-/// Ends all leases, since nothing renews them any more.
 impl Drop for Group {
     fn drop(&mut self) {
-        for lease in self.lease.iter().chain(self.work.iter().map(|work| &work.lease)) {
-            lease.lose(LossCause::Stopped);
-        }
+        self.work.stop();
         for mut waiter in std::mem::take(&mut self.waiters) {
             waiter.answer_last(self);
         }
     }
-}
-
-fn loss_cause(events: &[Event]) -> Option<LossCause> {
-    events.iter().rev().find_map(|event| match event.kind {
-        EventKind::LeadershipEnded { cause, .. } => Some(LossCause::Ended(cause)),
-        _ => None,
-    })
-}
-
-fn revocation_cause(events: &[Event]) -> Option<LossCause> {
-    events.iter().find_map(|event| match event.kind {
-        EventKind::GuardRevoked { cause, .. } => Some(LossCause::of(cause)),
-        _ => None,
-    })
-}
-
-fn is_storage_revocation(event: &Event) -> bool {
-    matches!(event.kind, EventKind::GuardRevoked { cause: Revocation::StorageStalled, .. })
 }

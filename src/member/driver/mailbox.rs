@@ -19,12 +19,12 @@ use tokio::sync::mpsc;
 use super::command::{Command, DrainChange};
 use super::disk_check::DiskCheck;
 use crate::host::clock::Timer;
-use crate::member::work::guard::{Guard, Issuer};
+use crate::member::work::link::{Message, Outbox};
 use crate::net::transport::{Arrivals, InboundRequest};
 use crate::observe::conditions::PeerCause;
 use crate::raft::message::{Identity, Reply, Request};
 use crate::raft::node::Input;
-use crate::raft::types::{NodeId, Term, Time};
+use crate::raft::types::{NodeId, Time};
 
 /// A message to the loop. A `usize` is the index of a group.
 #[derive(Debug)]
@@ -77,32 +77,22 @@ pub(crate) struct MailSender {
     commands: mpsc::UnboundedSender<Mail>,
 }
 
-/// Sends the notifications of a group's guards as commands. A `Guard` (work/guard.rs) is the
-/// handle that a term's work holds. `end_work` says that its last holder has dropped it, and
-/// `take_back` that it never reached the call that waited for leadership.
+/// Sends the messages of a group's work as commands.
 #[derive(Debug)]
-struct GuardMail {
+struct WorkMail {
     mail: MailSender,
     group: usize,
 }
 
-impl Issuer for GuardMail {
-    fn end_work(&self, term: Term) {
-        self.mail.send(Mail::Command(self.group, Command::WorkEnded { term }));
-    }
-
-    fn take_back(&self, guard: Arc<Guard>) {
-        self.mail.send(Mail::Command(self.group, Command::Unclaimed { guard }));
+impl Outbox for WorkMail {
+    fn send(&self, message: Message) -> bool {
+        self.mail.send(Mail::Command(self.group, Command::Work(message)))
     }
 }
 
 impl MailSender {
-    pub(super) fn issuer(&self, group: usize) -> Arc<dyn Issuer> {
-        Arc::new(GuardMail { mail: self.clone(), group })
-    }
-
-    pub(crate) fn is_same(&self, other: &MailSender) -> bool {
-        self.awaited.same_channel(&other.awaited)
+    pub(super) fn outbox(&self, group: usize) -> Box<dyn Outbox> {
+        Box::new(WorkMail { mail: self.clone(), group })
     }
 
     /// Returns whether the driver is still running.

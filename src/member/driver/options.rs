@@ -7,7 +7,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::command::{OnStall, StartWhen};
+use crate::member::work::choices::{OnStall, StartWhen};
 
 /// The default [`drain_limit`](crate::ElectorBuilder::drain_limit): how long work may take to stop.
 pub const DRAIN_LIMIT: Duration = Duration::from_secs(10);

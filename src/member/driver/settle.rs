@@ -41,7 +41,7 @@ impl Policies {
             Box::new(standby::ProvisionalDrain),
             // What the core must know of this member.
             Box::new(willingness::Willingness),
-            Box::new(abandon::Abandonment::default()),
+            Box::new(abandon::Abandonment),
             Box::new(controls::Controls),
             Box::new(pace::Pacing),
             // Handovers. One that has begun leaves those below it nothing to do.

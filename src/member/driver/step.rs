@@ -5,6 +5,7 @@ mod commands;
 mod controls;
 mod deadline;
 mod drain;
+mod handover;
 mod membership;
 mod probes;
 mod record;
@@ -20,8 +21,7 @@ use super::monitor::observers::begins_trace;
 use super::peers::members;
 use super::policy::advertisement::Advertisement;
 use super::writer::Job;
-use crate::observe::observer::HandoverReason;
-use crate::raft::event::{Event, EventKind, Revocation, Role, StopCause};
+use crate::raft::event::{Event, EventKind, Role, StopCause};
 use crate::raft::message::{ReplyBody, RequestBody};
 use crate::raft::node::{Control, Input, Output, Persist};
 use crate::raft::types::Time;
@@ -56,17 +56,8 @@ impl GroupMut<'_> {
 
     /// Tells the core if the work has already seen its lease end, which ends the leadership.
     pub(super) fn revoke_lapsed(&mut self) -> Result<(), HasLeft> {
-        if let Some(cause) = self.group.lapsed() {
-            // E11: revoke first, or an acknowledgement would renew a lease that the work saw end.
-            let has_failed = self.group.lifecycle.has_failed_in(self.group.node.term());
-            self.step_once(match cause {
-                Revocation::WorkEnded if has_failed => {
-                    Input::RevokeFor(cause, HandoverReason::Failure)
-                }
-                _ => Input::Revoke(cause),
-            })?;
-        }
-        Ok(())
+        // E11: revoke first, or an acknowledgement would renew a lease that the work saw end.
+        self.group.work.revocation(&self.group.node).map_or(Ok(()), |input| self.step_once(input))
     }
 
     fn step_once(&mut self, input: Input) -> Result<(), HasLeft> {
@@ -210,7 +201,8 @@ impl GroupMut<'_> {
             };
 
             // Other calls may wait for a disk, so a shortened heartbeat must not cut their timeout.
-            let timing = if is_heartbeat { group.node.timing() } else { group.slowest_timing() };
+            let timing =
+                if is_heartbeat { group.node.timing() } else { group.node.slowest_timing() };
             io.calls.send(&group.route, request, contexts, now, timing);
         }
 
@@ -243,7 +235,7 @@ impl GroupMut<'_> {
     /// Schedules the removal of former members from the transport, after their last messages.
     fn forget_departed(&mut self, events: &[Event]) {
         for node in self.group.departed(events) {
-            let delay = self.group.slowest_timing().election_timeout_max;
+            let delay = self.group.node.slowest_timing().election_timeout_max;
             let mail = self.io.mail.clone();
             let clock = self.io.clock.clone();
             self.io.clock.spawn(async move {

@@ -7,23 +7,16 @@
 use std::sync::Arc;
 
 use crate::member::driver::caller::Caller;
-use crate::member::driver::command::{StartWhen, TransferDone};
-use crate::member::driver::error::{
-    LossCause, MembershipError, ProclaimError, ResignError, TransferError,
-};
-use crate::member::work::guard::Delivery;
+use crate::member::driver::error::{MembershipError, ProclaimError, ResignError, TransferError};
+use crate::member::driver::transfer::TransferDone;
 use crate::member::work::lease_cell::{LeaseCell, OnHandover};
+use crate::member::work::loss_cause::LossCause;
 use crate::raft::event::Change;
 use crate::raft::types::{NodeId, Time};
 
 /// A waiting call, with the data needed to recognise its outcome.
 #[derive(Debug)]
 pub(crate) enum Waiter {
-    /// Waits until this node may start work. The `Delivery` carries the permission (`guard.rs`).
-    Lead {
-        when: StartWhen,
-        caller: Caller<Delivery>,
-    },
     /// Waits until a quorum has acknowledged a heartbeat that was sent at `since` or later.
     /// `on_handover` says whether the call fails once a handover has begun.
     Verify {
@@ -66,15 +59,9 @@ pub(crate) enum Waiter {
 }
 
 impl Waiter {
-    /// Whether this is a `Lead` call that has not been cancelled.
-    pub(crate) fn wants_leadership(&self) -> bool {
-        matches!(self, Waiter::Lead { caller, .. } if !caller.is_gone())
-    }
-
     /// Whether the call has been cancelled, so that nobody waits for its answer.
     pub(crate) fn is_gone(&self) -> bool {
         match self {
-            Waiter::Lead { caller, .. } => caller.is_gone(),
             Waiter::Verify { caller, .. } => caller.is_gone(),
             Waiter::Resign { caller, .. } => caller.is_gone(),
             Waiter::Transfer { caller, .. } => caller.is_gone(),

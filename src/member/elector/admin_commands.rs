@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use super::{DrainDone, DrainError, Elector, MembershipError, TransferDone, TransferError};
 use crate::member::driver::{Obstacle, Standby, target};
+use crate::member::work::link::Message;
 use crate::observe::observer::HandoverReason;
 use crate::observe::status::{NotDone, Order};
 use crate::observe::work_state::WorkState;
@@ -174,7 +175,7 @@ async fn trial(elector: &Elector, member: &NodeId) -> String {
     let began = elector.shared.clock.now();
     if member == me {
         gate.lock().pinned_until = began + TRIAL_PIN;
-        elector.shared.handle.send(crate::member::driver::Command::Trial);
+        elector.shared.handle.send(crate::member::driver::Command::Work(Message::Trial));
         return format!("{me} keeps its work");
     }
 

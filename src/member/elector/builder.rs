@@ -29,7 +29,8 @@ use super::autopilot::REMOVE_AFTER;
 use super::statefulset::StatefulSet;
 use crate::host::clock::Clock;
 use crate::host::storage::Storage;
-use crate::member::driver::{Options, StartWhen};
+use crate::member::driver::Options;
+use crate::member::work::choices::StartWhen;
 #[cfg(feature = "tls-no-provider")]
 use crate::net::transport::grpc::Tls;
 #[cfg(feature = "grpc")]

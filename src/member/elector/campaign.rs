@@ -9,8 +9,9 @@ use super::{
     Elector, LeadError, Leadership, STATUS_LEN_MAX, StartWhen, StatusError, caller_context,
 };
 use crate::host::secrets::without_passwords;
-use crate::member::driver::{Caller, Command, Handle};
+use crate::member::driver::{Command, Handle};
 use crate::member::work::guard::{Delivery, Guard};
+use crate::member::work::link::Message;
 use crate::member::work::session::OwnedSession;
 use crate::raft::types::truncated;
 
@@ -38,10 +39,13 @@ impl Elector {
     pub async fn campaign(&self) -> Result<Leadership, LeadError> {
         let when = self.shared.options.start_when;
         let guard = self.await_valid_guard(when).await?;
-        let owner =
-            OwnedSession::of_handles(&self.shared.handle, guard, self.shared.options.work_timeout);
+        let owner = OwnedSession::of_handles(
+            &self.shared.handle.link,
+            guard,
+            self.shared.options.work_timeout,
+        );
         self.shared.sessions.add(owner.session(), false);
-        Ok(Leadership::owning(owner, when))
+        Ok(Leadership::owning(owner, self.shared.handle.clone(), when))
     }
 
     /// Makes this node campaign at once, instead of when its election timeout ends. Does not wait
@@ -95,7 +99,7 @@ impl Elector {
     }
 
     async fn await_guard(&self, when: StartWhen) -> Result<Arc<Guard>, LeadError> {
-        let (caller, delivery) = Caller::new();
+        let (caller, delivery) = oneshot::channel();
         self.shared.handle.send(Command::Lead { when, caller });
 
         // If this future is dropped, the driver must learn that the call no longer waits.
@@ -123,7 +127,7 @@ impl Drop for PendingCampaign<'_> {
     fn drop(&mut self) {
         // Close the channel first, so that the driver sees which call is gone.
         if self.delivery.take().is_some() {
-            self.handle.send(Command::WaiterGone);
+            self.handle.link.send(Message::Changed);
         }
     }
 }

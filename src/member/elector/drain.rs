@@ -187,7 +187,7 @@ impl Elector {
 
     async fn drain_unchecked(&self, without_work: Vec<GroupId>) -> Result<DrainDone, DrainError> {
         let is_durable = self.set_drained(true).await?;
-        if self.shared.all_groups.iter().any(|handle| current::of(handle).is_some()) {
+        if self.shared.all_groups.iter().any(|handle| current::of(&handle.link).is_some()) {
             return Err(DrainError::AfterThisWork);
         }
         self.await_handovers(&without_work).await?;

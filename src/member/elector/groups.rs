@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::{Elector, Shared};
-use crate::member::driver::{Obstacle, spread};
+use crate::member::driver::{Handle, Obstacle, spread};
 use crate::raft::config::{Config, ConfigError, Timing};
 use crate::raft::types::NodeId;
 use plan::Loads;
@@ -90,7 +90,8 @@ pub(super) fn spread_priorities(configs: &mut [Config]) {
 /// Not cancel safe: if the future is dropped, the transfer in progress may go on. The other groups
 /// stay where they are.
 pub async fn balance(electors: &[Elector]) -> usize {
-    let groups: Vec<_> = electors.iter().map(|elector| elector.shared.handle.clone()).collect();
+    let groups: Vec<_> =
+        electors.iter().map(|elector| Handle::clone(&elector.shared.handle)).collect();
     let survey = Survey::of(&groups).await;
 
     let mut excluded = survey.recently_failed();

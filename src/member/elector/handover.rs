@@ -30,10 +30,10 @@ impl Elector {
     /// Not cancel safe: after the first poll, the resignation goes on without this future.
     pub async fn resign(&self) -> Result<(), ResignError> {
         let (caller, outcome) = Caller::new();
-        let work = current::of(&self.shared.handle);
+        let work = current::of(&self.shared.handle.link);
         let term = work.as_ref().map(|work| work.lease.term);
         let reason = HandoverReason::Request;
-        self.shared.handle.send(Command::Resign { reason, term, caller: Some(caller) });
+        self.shared.handle.send(Command::Resign { reason, term, caller });
 
         match current::await_reply(work, outcome).await {
             None => Err(ResignError::AfterThisWork),
@@ -103,7 +103,8 @@ impl Elector {
         let context = caller_context();
         let transfer = Transfer { term: None, to, reason, spares_runs, context, caller };
         self.shared.handle.send(Command::Transfer(transfer));
-        current::await_transfer(current::of(&self.shared.handle), outcome).await
+        super::transfer_outcome::await_transfer(current::of(&self.shared.handle.link), outcome)
+            .await
     }
 }
 

@@ -6,7 +6,10 @@ use std::time::Duration;
 
 use super::{Fence, StatusError, TransferDone, TransferError};
 use crate::host::debug::debug_in_one_line;
-use crate::member::driver::{Caller, Command, LossCause, StartWhen, Transfer};
+use crate::member::driver::{Caller, Command, Handle, Transfer};
+use crate::member::work::choices::StartWhen;
+use crate::member::work::link::Message;
+use crate::member::work::loss_cause::LossCause;
 use crate::member::work::news::{WorkEnd, WorkEvent};
 use crate::member::work::poll::record_kill;
 use crate::member::work::session::{OwnedSession, Session};
@@ -93,6 +96,7 @@ impl CancelToken {
 #[derive(Clone)]
 pub struct Leadership {
     pub(crate) session: Arc<Session>,
+    pub(crate) handle: Arc<Handle>,
     /// Keeps the leadership alive; `None` in a non-owning handle.
     _owner: Option<Arc<OwnedSession>>,
     when: StartWhen,
@@ -101,12 +105,20 @@ pub struct Leadership {
 debug_in_one_line!(Leadership, |it| group: it.session.who.group.as_str(), node: it.node().as_str(), fence: it.fence().get());
 
 impl Leadership {
-    pub(crate) fn non_owning(session: Arc<Session>, when: StartWhen) -> Leadership {
-        Leadership { session, _owner: None, when }
+    pub(crate) fn non_owning(
+        session: Arc<Session>,
+        handle: Arc<Handle>,
+        when: StartWhen,
+    ) -> Leadership {
+        Leadership { session, handle, _owner: None, when }
     }
 
-    pub(super) fn owning(owner: Arc<OwnedSession>, when: StartWhen) -> Leadership {
-        Leadership { session: owner.session().clone(), _owner: Some(owner), when }
+    pub(super) fn owning(
+        owner: Arc<OwnedSession>,
+        handle: Arc<Handle>,
+        when: StartWhen,
+    ) -> Leadership {
+        Leadership { session: owner.session().clone(), handle, _owner: Some(owner), when }
     }
 
     /// Whether this node may start another step as leader. **This is the recommended check.** Its
@@ -245,8 +257,8 @@ impl Leadership {
         let command = Command::set_status(status.as_ref(), Some(self.session.id()))?;
         // The status would outlast this work, if other work still leads.
         let has_ended = self.session.parent.as_ref().unwrap_or(&self.session).has_ended();
-        let command = if has_ended { Command::Recheck } else { command };
-        if self.session.send(command) { Ok(()) } else { Err(StatusError::Stopped) }
+        let command = if has_ended { Command::Work(Message::Changed) } else { command };
+        if self.handle.send(command) { Ok(()) } else { Err(StatusError::Stopped) }
     }
 
     /// Use this instead of [`is_valid`](Self::is_valid) in work that starts at
@@ -297,7 +309,7 @@ impl Leadership {
 
         let (caller, answer) = Caller::new();
         let on_handover = self.session.on_handover;
-        self.session.send(Command::Verify { term: self.session.lease.term, on_handover, caller });
+        self.handle.send(Command::Verify { term: self.session.lease.term, on_handover, caller });
 
         let verdict = tokio::select! {
             biased;
@@ -451,11 +463,12 @@ impl Leadership {
         let reason = HandoverReason::Request;
         self.session.lease.begin_command();
         let transfer = Transfer { term, to, reason, spares_runs: false, context, caller };
-        self.session.send(Command::Transfer(transfer));
+        self.handle.send(Command::Transfer(transfer));
 
         let session = self.session.clone();
         async move {
-            let outcome = current::await_transfer(current::of_lease(&session), outcome).await;
+            let outcome =
+                super::transfer_outcome::await_transfer(current::of_lease(&session), outcome).await;
             session.lease.end_command();
             outcome
         }

@@ -37,7 +37,7 @@ impl Elector {
         self.begin_shutdown(StopReason::Shutdown);
 
         // The shutdown waits for the work, so the work must not wait for the shutdown.
-        if current::of(&self.shared.handle).is_some() {
+        if current::of(&self.shared.handle.link).is_some() {
             return;
         }
         self.stopped().await;

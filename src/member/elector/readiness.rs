@@ -3,7 +3,7 @@
 use serde::Serialize;
 
 use super::{Elector, Shared};
-use crate::member::driver::Command;
+use crate::member::work::link::Message;
 use crate::member::work::news::ApplicationEvent;
 use crate::net::transport::{Health, HealthWatch, Unready};
 use crate::raft::types::{GroupId, NodeId};
@@ -96,7 +96,7 @@ impl Elector {
 
     /// Reports news of an application in another process. Only for `hustings run`.
     pub(crate) fn report_application(&self, event: ApplicationEvent) {
-        self.shared.handle.send(Command::Application(event));
+        self.shared.handle.link.send(Message::Application(event));
     }
 
     fn readiness_with(&self, reason: Option<Unready>) -> Readiness {

@@ -1,8 +1,9 @@
 //! The calls with which a `Service` drives its member.
 
 use super::{ApplicationEvent, Elector, WorkFailure};
-use crate::member::driver::{Command, RUNTIME_BLOCKED};
+use crate::member::work::link::Message;
 use crate::member::work::news::RuntimeState;
+use crate::member::work::restart::RUNTIME_BLOCKED;
 use crate::member::work::running::RunningWork;
 use crate::observe::journal::{self};
 use crate::raft::types::Time;
@@ -34,7 +35,7 @@ impl Elector {
         {
             session.hand_over_stalled(WorkFailure::of_error(RUNTIME_BLOCKED));
         }
-        self.shared.handle.send(Command::Runtime(state));
+        self.shared.handle.link.send(Message::Runtime(state));
     }
 
     pub(crate) fn running_work(&self) -> &RunningWork {

@@ -5,6 +5,7 @@ use std::time::Duration;
 use super::{CollectiveState, ConditionKind, Elector, MemberState, Shared, StatusError};
 use crate::member::driver::Command;
 use crate::member::work::current;
+use crate::member::work::link::Message;
 use crate::member::work::running::{FailedRun, RunningWork};
 use crate::observe::conditions::Condition;
 use crate::observe::gauges::JobSummary;
@@ -140,7 +141,7 @@ impl Elector {
     /// # Errors
     /// [`StatusError`] if the text is too long or the elector has stopped; the status is unchanged.
     pub fn set_status(&self, status: impl AsRef<str>) -> Result<(), StatusError> {
-        let of_work = current::of(&self.shared.handle).map(|work| work.id());
+        let of_work = current::of(&self.shared.handle.link).map(|work| work.id());
         let command = Command::set_status(status.as_ref(), of_work)?;
         if self.shared.handle.send(command) { Ok(()) } else { Err(StatusError::Stopped) }
     }
@@ -150,7 +151,7 @@ impl Elector {
     pub(crate) fn declare_jobs(&self, names: &std::sync::Arc<std::collections::BTreeSet<String>>) {
         if !names.is_empty() {
             self.shared.handle.running_work.declare_jobs(names);
-            self.shared.handle.send(Command::Recheck);
+            self.shared.handle.link.send(Message::Changed);
         }
     }
 

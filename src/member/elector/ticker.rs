@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::Leadership;
-use crate::member::driver::LossCause;
+use crate::member::work::loss_cause::LossCause;
 use crate::raft::types::Time;
 
 /// The shortest period. A loop with a period of zero would never let virtual time advance.
@@ -25,7 +25,8 @@ impl Leadership {
     /// Returns a timer that ticks at once, and then every `period` (at least 1 ms) while leading.
     #[must_use]
     pub fn ticker(&self, period: Duration) -> Ticker {
-        let lead = Leadership::non_owning(self.session.clone(), self.started_when());
+        let lead =
+            Leadership::non_owning(self.session.clone(), self.handle.clone(), self.started_when());
         Ticker { due: lead.now(), lead, period: period.max(PERIOD_MIN) }
     }
 }

@@ -17,7 +17,11 @@ impl Elector {
     #[must_use]
     pub fn leadership(&self) -> Option<Leadership> {
         let session = self.shared.sessions.find(|session| session.holds(session.lease.now()))?;
-        let leadership = Leadership::non_owning(session, self.shared.options.start_when);
+        let leadership = Leadership::non_owning(
+            session,
+            self.shared.handle.clone(),
+            self.shared.options.start_when,
+        );
         leadership.is_valid().then_some(leadership)
     }
 

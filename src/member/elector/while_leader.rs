@@ -12,7 +12,8 @@ use super::{BoxError, Elector, GiveUp, LeadError, Leadership, StopReason};
 use crate::host::error_text;
 use crate::host::heap::boxed;
 use crate::host::panics::{catch_panic, panic_message};
-use crate::member::driver::{Command, LossCause};
+use crate::member::work::link::Message;
+use crate::member::work::loss_cause::LossCause;
 use crate::member::work::news::WorkEnd;
 use crate::member::work::poll::{Outcome, drive, gives_up};
 use crate::member::work::session::{OwnedSession, Session};
@@ -97,14 +98,19 @@ impl Elector {
             // `owner` outlives the work even on a panic or cancellation: first the work ends, then
             // its leadership becomes invalid, then the node resigns.
             let guard = self.await_valid_guard(when).await?;
-            let owner =
-                OwnedSession::of_work(&self.shared.handle, guard, self.shared.options.work_timeout);
+            let owner = OwnedSession::of_work(
+                &self.shared.handle.link,
+                guard,
+                self.shared.options.work_timeout,
+            );
             let session = owner.session();
             self.shared.sessions.add(session, runner == Runner::Service);
             if runner == Runner::WhileLeaderUntil {
                 session.leave_on_panic();
             }
-            let run = boxed(|| work(Leadership::non_owning(session.clone(), when)));
+            let run = boxed(|| {
+                work(Leadership::non_owning(session.clone(), self.shared.handle.clone(), when))
+            });
             let outcome = drive(session, run).await;
 
             let term = session.lease.term;
@@ -227,7 +233,7 @@ impl Elector {
 ///
 /// No other failure does that. Failing work may be waiting for a migration that runs beside it.
 fn move_service(ended: &Session, was_last: bool) {
-    ended.send(Command::ServiceGaveUp);
+    ended.send(Message::GaveUp);
     if !was_last && ended.lease.holds(ended.lease.now()) {
         ended.resign(HandoverReason::Failure);
     }

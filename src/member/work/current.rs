@@ -8,8 +8,9 @@ use std::sync::Arc;
 
 use tokio::sync::oneshot;
 
+use super::link::Link;
+use super::loss_cause::LossCause;
 use super::session::Session;
-use crate::member::driver::{Handle, TransferDone, TransferError};
 
 thread_local! {
     /// The sessions whose work this thread is polling, the innermost last.
@@ -32,9 +33,9 @@ impl Drop for PolledWork {
     }
 }
 
-/// Returns the caller's session if it is work of `handle`'s elector. Spawned tasks do not count.
-pub(crate) fn of(handle: &Handle) -> Option<Arc<Session>> {
-    find_session(|work| work.is_of(handle))
+/// Returns the caller's session if it is work of `link`'s group. Spawned tasks do not count.
+pub(crate) fn of(link: &Arc<Link>) -> Option<Arc<Session>> {
+    find_session(|work| work.is_of(link))
 }
 
 /// Returns the caller's session if it runs under the same lease as `session`. A request's handler is
@@ -74,18 +75,7 @@ pub(crate) fn stamp_of(session: &Session) -> crate::telemetry::StampedWork<'_> {
         job: None,
         is_continuous: false,
         leadership_end: session.stop_token(),
-        gauges: session.handle.gauges.driver_gauges(),
-    }
-}
-
-/// Waits for a leadership transfer's outcome. Inside the work, returns `AfterThisWork` instead.
-pub(crate) async fn await_transfer(
-    current_work: Option<Arc<Session>>,
-    outcome: oneshot::Receiver<Result<TransferDone, TransferError>>,
-) -> Result<TransferDone, TransferError> {
-    match await_reply(current_work, outcome).await {
-        None => Err(TransferError::AfterThisWork),
-        Some(outcome) => outcome.unwrap_or(Err(TransferError::Stopped)),
+        gauges: session.link.gauges.driver_gauges(),
     }
 }
 
@@ -106,7 +96,7 @@ pub(crate) async fn await_reply<T>(
         () = work.lease.stop_token().cancelled() => {
             // Requests go on until the other jobs have ended.
             if !work.serves_requests() {
-                work.ask_to_stop(crate::member::driver::LossCause::Resigning);
+                work.ask_to_stop(LossCause::Resigning);
             }
             None
         }

@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use tokio_util::sync::CancellationToken;
 
-use crate::member::driver::LossCause;
+use super::loss_cause::LossCause;
 
 #[derive(Debug, Default)]
 pub(super) struct EndState {

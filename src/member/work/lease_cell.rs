@@ -19,10 +19,10 @@ use tokio::sync::{SetOnce, watch};
 use tokio_util::sync::CancellationToken;
 
 use super::end_state::EndState;
+use super::loss_cause::LossCause;
 use super::takeover::Takeover;
 use super::watchdog::{self, Watched};
 use crate::host::clock::Clock;
-use crate::member::driver::LossCause;
 use crate::raft::config::{Timing, margin_of};
 use crate::raft::promise::Lease;
 use crate::raft::types::{Term, Time, TraceContext, nanos};

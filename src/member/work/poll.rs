@@ -7,12 +7,15 @@ use std::sync::Arc;
 use std::task::Poll;
 
 use super::current::{PolledWork, stamped};
+use super::loss_cause::LossCause;
 use super::news::WorkEnd;
 use super::session::Session;
-use crate::member::driver::{BoxError, LossCause};
 use crate::observe::reports::WorkDropped;
 use crate::raft::types::error_marker::{GivenUp, chain};
 use crate::raft::types::whole_millis;
+
+/// Any error that the application's work returns.
+pub type BoxError = Box<dyn std::error::Error + Send + Sync>;
 
 /// The way in which one run of the work ended.
 pub(crate) enum Outcome {

@@ -10,7 +10,7 @@
 //!
 //! The term's `LeaseCell` (lease_cell.rs) holds the lease, and its `tick` enters these stages when
 //! their time has come. The watchdog thread calls `check`, so that deadlines are enforced even
-//! while the driver or the work is blocked. `Command::Recheck` makes the driver notice the result.
+//! while the driver or the work is blocked. `Message::Changed` makes the driver notice the result.
 
 #[cfg(feature = "jobs")]
 pub(crate) mod attempts;
@@ -30,14 +30,16 @@ use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
 use self::own_time::{Limit, OwnTime};
+use super::choices::OnStall;
 use super::end_state::EndState;
 use super::guard::{Guard, SessionId};
 use super::lease_cell::{LeaseCell, OnHandover, Phase};
+use super::link::{Link, Message};
+use super::loss_cause::LossCause;
 use super::news::{EndedRun, WorkEnd};
 use super::running::Liveness;
 use super::watchdog::{self, Watched};
 use crate::host::sync::{Arc, Mutex, OnceLock, Weak};
-use crate::member::driver::{Command, Handle, LossCause, OnStall};
 use crate::observe::observer::HandoverReason;
 use crate::observe::reports::Report;
 use crate::observe::work_state::WorkFailure;
@@ -54,7 +56,7 @@ const STALL_POLL: Duration = Duration::from_secs(1);
 pub(crate) struct Session {
     pub(crate) who: Arc<Identity>,
     pub(crate) lease: Arc<LeaseCell>,
-    pub(crate) handle: Handle,
+    pub(crate) link: Arc<Link>,
     /// For an attempt of a job, the session of the work that schedules it.
     pub(crate) parent: Option<Arc<Session>>,
     /// For an attempt, the name of its job.
@@ -90,7 +92,7 @@ pub(crate) struct Session {
     /// The work was polled after it was asked to end.
     was_polled: AtomicBool,
     slow_drain_logged: AtomicBool,
-    /// This session's entry in the handle's `running_work`, with the time of its last progress.
+    /// This session's entry in the link's `running_work`, with the time of its last progress.
     liveness: Arc<Liveness>,
     /// The longest time that the work may report no progress, and the response to such a stall.
     pub(crate) timeout: Option<(Duration, OnStall)>,
@@ -113,11 +115,11 @@ pub(crate) struct OwnedSession(Arc<Session>);
 impl OwnedSession {
     /// Starts a session for `while_leader`, whose work always ends before this is dropped.
     pub(crate) fn of_work(
-        handle: &Handle,
+        link: &Arc<Link>,
         guard: Arc<Guard>,
         timeout: Option<(Duration, OnStall)>,
     ) -> OwnedSession {
-        let session = Arc::new(Session::new(handle, guard, timeout, None));
+        let session = Arc::new(Session::new(link, guard, timeout, None));
         session.watch();
         OwnedSession(session)
     }
@@ -125,12 +127,12 @@ impl OwnedSession {
     /// Starts a session for `campaign`. The user's `Leadership` handles share it, and become
     /// invalid at the drain limit after leadership is given up.
     pub(crate) fn of_handles(
-        handle: &Handle,
+        link: &Arc<Link>,
         guard: Arc<Guard>,
         timeout: Option<(Duration, OnStall)>,
     ) -> Arc<OwnedSession> {
         let owner = Arc::new_cyclic(|owner| {
-            OwnedSession(Arc::new(Session::new(handle, guard, timeout, Some(owner.clone()))))
+            OwnedSession(Arc::new(Session::new(link, guard, timeout, Some(owner.clone()))))
         });
         owner.0.watch();
         owner
@@ -138,7 +140,7 @@ impl OwnedSession {
 
     /// Whether no other call works under the same leadership.
     pub(crate) fn is_last(&self) -> bool {
-        self.0.handle.running_work.count() == 1
+        self.0.link.running_work.count() == 1
     }
 
     pub(crate) fn session(&self) -> &Arc<Session> {
@@ -152,7 +154,7 @@ impl Drop for OwnedSession {
         if std::thread::panicking() {
             self.0.set_work_end(WorkEnd::Failed(WorkFailure::of_error("the work panicked")));
             if !self.0.leaves_on_panic.load(Ordering::Relaxed) {
-                self.0.send(Command::WorkPanicked);
+                self.0.send(Message::Panicked);
             }
         }
         self.0.end(LossCause::WorkEnded);
@@ -161,13 +163,13 @@ impl Drop for OwnedSession {
 
 impl Session {
     fn new(
-        handle: &Handle,
+        link: &Arc<Link>,
         guard: Arc<Guard>,
         timeout: Option<(Duration, OnStall)>,
         owner: Option<Weak<OwnedSession>>,
     ) -> Session {
         guard.lease.takeover.begin_work(guard.lease.now());
-        let liveness = handle.running_work.begin(guard.lease.now());
+        let liveness = link.running_work.begin(guard.lease.now());
         liveness.purpose().must_progress = timeout.is_some();
 
         let limit = match timeout {
@@ -184,7 +186,7 @@ impl Session {
             hangs: OnceLock::new(),
             who: guard.who.clone(),
             lease: guard.lease.clone(),
-            handle: handle.clone(),
+            link: link.clone(),
             parent: None,
             job: None,
             attempt_name: None,
@@ -339,7 +341,7 @@ impl Session {
         if self.on_handover != OnHandover::StopLast {
             self.ask_to_stop(LossCause::Resigning);
         }
-        self.send(Command::Resign { reason, term: Some(self.lease.term), caller: None });
+        self.send(Message::Resign { reason, term: self.lease.term });
     }
 
     /// When the work counts as stalled, unless it reports progress before then.
@@ -361,13 +363,13 @@ impl Session {
 
         let until = self.stalls_at();
         let stalled = now >= until;
-        let has_changed = self.handle.running_work.set_stalled(&self.liveness, stalled);
+        let has_changed = self.link.running_work.set_stalled(&self.liveness, stalled);
         if has_changed {
             // Work that was already asked to stop, or was paused past its lease, has not stalled.
             if self.lease.may_begin(now) {
                 self.report_stall(now, stalled, on_stall);
             }
-            self.send(Command::Recheck);
+            self.send(Message::Changed);
         }
 
         if stalled { now + limit.min(STALL_POLL) } else { until }
@@ -382,7 +384,7 @@ impl Session {
             return;
         }
         if is_stalled && on_stall == OnStall::HandOver {
-            self.handle.running_work.record_timeout(now);
+            self.link.running_work.record_timeout(now);
             self.hand_over_stalled(WorkFailure::Stalled);
         }
     }
@@ -391,7 +393,7 @@ impl Session {
     pub(crate) fn hand_over_stalled(&self, failure: WorkFailure) {
         self.parent.as_deref().unwrap_or(self).set_work_end(WorkEnd::Failed(failure));
         self.lease.revoke(LossCause::WorkStalled);
-        self.send(Command::Recheck);
+        self.send(Message::Changed);
     }
 
     /// Records a sleep until `at`, and warns once of one that would count as a stall.
@@ -458,19 +460,19 @@ impl Session {
         });
     }
 
-    /// Whether this session belongs to the group and the driver of `handle`.
-    pub(crate) fn is_of(&self, handle: &Handle) -> bool {
-        self.handle.is_same(handle)
+    /// Whether this session belongs to the group of `link`.
+    pub(crate) fn is_of(&self, link: &Arc<Link>) -> bool {
+        Arc::ptr_eq(&self.link, link)
     }
 
     /// Gives a report to the member's observers.
     pub(crate) fn report(&self, content: impl Into<Report>) {
         let content = Box::new(content.into());
-        self.send(Command::Report { content, trigger: TraceContext::NONE });
+        self.send(Message::Report { content, trigger: TraceContext::NONE });
     }
 
-    pub(crate) fn send(&self, command: Command) -> bool {
-        self.handle.send(command)
+    pub(crate) fn send(&self, message: Message) -> bool {
+        self.link.send(message)
     }
 
     fn invalidate(&self, cause: LossCause) {
@@ -484,15 +486,15 @@ impl Session {
     /// Ends the session: it is invalid from now on, and its share of the guard is dropped.
     fn end(&self, cause: LossCause) {
         self.invalidate(cause);
-        let had_condition = self.handle.running_work.end(&self.liveness);
+        let had_condition = self.link.running_work.end(&self.liveness);
         if had_condition {
-            self.send(Command::Recheck);
+            self.send(Message::Changed);
         }
 
         // The driver must have the run's outcome before the guard's drop tells it of the end.
         let guard = self.guard.lock().take();
         if guard.is_some() && self.parent.is_none() {
-            self.send(Command::RunEnded(self.ended_run()));
+            self.send(Message::RunEnded(self.ended_run()));
         }
         drop(guard);
     }
@@ -508,7 +510,7 @@ impl Session {
         EndedRun {
             term: self.lease.term,
             session: self.id,
-            is_last: self.handle.running_work.calls() == 0,
+            is_last: self.link.running_work.calls() == 0,
             ran: whole_millis(now.since(self.began)),
             end: self.work_end.get().cloned().unwrap_or(unreported),
             progress: self.progress(now),
@@ -552,7 +554,7 @@ impl Watched for Session {
         self.lease.tick(now);
         if was_open && self.lease.phase() != Phase::Open {
             // Wake the driver: the core must step down even if late replies renew its lease (E11).
-            self.send(Command::Recheck);
+            self.send(Message::Changed);
         }
 
         if let Some(cause) = self.lease.stop_cause()

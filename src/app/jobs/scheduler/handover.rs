@@ -9,8 +9,10 @@ use std::time::Duration;
 use super::{Scheduler, read_clocks};
 use crate::app::jobs::attempt::{Running, Stage};
 use crate::app::jobs::machine::{Admission, Move, Now, Start};
-use crate::member::driver::{Command, Hold, LossCause, Obstacle, target};
+use crate::member::driver::{Command, Obstacle, target};
 use crate::member::elector::Leadership;
+use crate::member::work::loss_cause::LossCause;
+use crate::member::work::run_gate::Hold;
 use crate::observe::job_table::Reason;
 use crate::raft::types::Time;
 
@@ -34,7 +36,7 @@ impl Scheduler<'_> {
             return;
         }
 
-        let handle = &self.lead.session.handle;
+        let handle = &self.lead.handle;
         let Some(state) = handle.ask(|caller| Command::CollectiveState { caller }).await else {
             return;
         };
@@ -61,7 +63,7 @@ impl Scheduler<'_> {
         }
 
         // The driver takes this lock too, so it is not held while the attempts are chosen.
-        let gate = &self.lead.session.handle.run_gate;
+        let gate = &self.lead.handle.run_gate;
         let mut holds = gate.begin_admission(now.monotonic);
         holds.extend(wanted.map(|_| Hold::FailingJob));
         let held_for_move = self.admission_under(&holds, now);
@@ -86,7 +88,7 @@ impl Scheduler<'_> {
         let margin = if has_continuous { self.continuous_stop_time() } else { Duration::ZERO };
         let has_run = self.running.values().any(Running::is_live_run);
 
-        let mut gate = self.lead.session.handle.run_gate.lock();
+        let mut gate = self.lead.handle.run_gate.lock();
         gate.stop_time = margin + self.plan.cleanup;
         gate.runs_end = if has_run { Time::NEVER } else { gate.runs_end.min(now.monotonic) };
     }

@@ -23,7 +23,7 @@ impl Scheduler<'_> {
             return;
         }
 
-        for (request, reply) in self.lead.session.handle.orders.take() {
+        for (request, reply) in self.lead.handle.orders.take() {
             let is_new = !self.machine.has_order(&request.id);
             let result = if self.store.is_usable {
                 self.machine.order(&request, now)

@@ -30,7 +30,7 @@ impl Scheduler<'_> {
                     wait.filter(|it| it.code == WaitCode::Clock).and_then(|it| it.until);
             }
             if tracked.set(wait, now.monotonic) {
-                session.handle.running_work.set_job_wait(&spec.name, wait);
+                session.link.running_work.set_job_wait(&spec.name, wait);
             }
 
             if !tracked.is_reported && tracked.take_report(now.monotonic) {
@@ -42,7 +42,7 @@ impl Scheduler<'_> {
     }
 
     pub(super) fn withdraw_waits(&self) {
-        let work = &self.lead.session.handle.running_work;
+        let work = &self.lead.session.link.running_work;
         self.plan.names().for_each(|job| work.set_job_wait(job, None));
     }
 

@@ -9,7 +9,7 @@ impl Group {
     pub(in crate::member::driver) fn may_hand_over(&self) -> bool {
         self.node.lease().is_some_and(|lease| !lease.revoked)
             && !self.node.is_transferring()
-            && !self.has_unhandled_failure()
+            && !self.work.has_unhandled_failure(&self.node)
     }
 
     /// Like [`Group::may_hand_over`], for a member that is not on standby.

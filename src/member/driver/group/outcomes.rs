@@ -4,12 +4,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::Group;
-use crate::member::driver::command::TransferDone;
-use crate::member::driver::error::{
-    LossCause, MembershipError, ProclaimError, ResignError, TransferError,
-};
+use crate::member::driver::error::{MembershipError, ProclaimError, ResignError, TransferError};
+use crate::member::driver::transfer::TransferDone;
 use crate::member::driver::waiter::Waiter;
 use crate::member::work::lease_cell::{LeaseCell, OnHandover};
+use crate::member::work::loss_cause::LossCause;
 use crate::raft::event::{Change, ChangeOutcome, Event, EventKind, RecordCause, TransferOutcome};
 use crate::raft::node::{MembershipRefused, TransferRefused};
 use crate::raft::types::{NodeId, Time};
@@ -22,13 +21,11 @@ impl Waiter {
     /// Answers the call if the step has decided its outcome. Returns whether it has.
     pub(super) fn answer(&mut self, group: &Group, events: &[Event]) -> bool {
         match self {
-            // Answered when leadership is handed out.
-            Waiter::Lead { .. } => false,
             Waiter::Verify { on_handover, since, lease, caller } => {
                 caller.answer_if_decided(verify_outcome(group, lease, *on_handover, *since))
             }
             Waiter::Resign { lease, caller } => {
-                caller.answer_if_decided((!group.holds_lease(lease)).then_some(Ok(())))
+                caller.answer_if_decided((!group.work.holds_lease(lease)).then_some(Ok(())))
             }
             Waiter::Transfer { lease, caller } => {
                 caller.answer_if_decided(transfer_outcome(group, lease.as_ref(), events))
@@ -48,7 +45,7 @@ impl Waiter {
             // It may carry the outcome of a run, or block the next write, which will carry one.
             Waiter::Proclaim { lease, index, is_job_table: true, caller, .. } => {
                 *index = index.or_else(|| proclaimed_at(events));
-                let until = group.run_gate.lock().runs_end + group.node.commit_timeout();
+                let until = group.work.run_gate.lock().runs_end + group.node.commit_timeout();
                 caller.answer_if_decided(proclaim_outcome(group, lease, *index, until))
             }
             Waiter::Proclaim { lease, index, since, caller, .. } => {
@@ -87,7 +84,7 @@ fn verify_outcome(
     }
 
     let is_confirmed =
-        group.holds_lease(lease) && group.node.quorum_contact().is_some_and(|at| at >= since);
+        group.work.holds_lease(lease) && group.node.quorum_contact().is_some_and(|at| at >= since);
     is_confirmed.then_some(Ok(()))
 }
 
@@ -108,7 +105,7 @@ fn transfer_outcome(
         Some((_, TransferOutcome::Failed)) => Some(Err(TransferError::Failed)),
         None if group.node.is_transferring() => None,
         // The transfer passed its check, but the core refused it a moment later.
-        None if lease.is_some_and(|lease| group.holds_lease(lease)) => {
+        None if lease.is_some_and(|lease| group.work.holds_lease(lease)) => {
             // Ask again, for any successor (`None`), to learn the reason.
             let refused = group.node.can_transfer(None).err();
             let refused = refused.unwrap_or(TransferRefused::NoSuccessor);
@@ -145,7 +142,7 @@ fn change_outcome(
         Some(ChangeOutcome::LeadershipEnded) => Some(Err(MembershipError::LeadershipEnded)),
         None if group.node.is_changing_members() => None,
         // The change passed its check, but the core refused it a moment later.
-        None if lease.is_some_and(|lease| group.holds_lease(lease)) => {
+        None if lease.is_some_and(|lease| group.work.holds_lease(lease)) => {
             let refused = group.node.can_change(wanted, member).err();
             let refused = refused.unwrap_or(MembershipRefused::NotExclusive);
             Some(Err(MembershipError::refused(refused, group.other_leader())))
@@ -175,7 +172,7 @@ fn proclaim_outcome(
     let is_abandoned = lease.stop_cause().is_some()
         && now >= patient_until
         && group.commits.is_stalled(now, &group.node);
-    if group.holds_lease(lease) && !is_abandoned {
+    if group.work.holds_lease(lease) && !is_abandoned {
         return None;
     }
     Some(Err(ProclaimError::Lost(lease.stop_cause().unwrap_or(LossCause::Stopped))))

@@ -26,7 +26,7 @@ use tokio::sync::watch;
 use crate::host::clock::Clock;
 use crate::member::driver::disk_check::DiskCheck;
 use crate::member::driver::peers::Peers;
-use crate::member::driver::policy::standby::NoWork;
+use crate::member::driver::standby::NoWork;
 use crate::member::work::running::{ApplicationFault, RunningWork};
 use crate::net::transport::Unready;
 use crate::observe::conditions::table::CLOCK_OFFSET_HARMFUL;

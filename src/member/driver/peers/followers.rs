@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use super::{Admission, Peer, Peers, is_member, members};
-use crate::member::driver::policy::target::Obstacle;
+use crate::member::driver::target::Obstacle;
 use crate::observe::gauges::Gauges;
 use crate::observe::observer::ClockOffset;
 use crate::raft::event::{Event, EventKind, Role};

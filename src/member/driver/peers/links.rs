@@ -8,7 +8,7 @@ use std::time::Duration;
 use super::state::LastState;
 use super::{Admission, Peers, members};
 use crate::member::driver::connections::{CHECK_EVERY, Connections};
-use crate::member::driver::policy::standby::Standby;
+use crate::member::driver::standby::Standby;
 use crate::observe::conditions::PeerCause;
 use crate::observe::observer::DiskState;
 use crate::raft::event::Role;

@@ -13,11 +13,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::spread;
-use super::standby::Standby;
-use crate::member::driver::command::Transfer;
 use crate::member::driver::options::Options;
 use crate::member::driver::peers::{Peers, is_member, members};
-use crate::member::driver::run_gate::RunGate;
+use crate::member::driver::standby::Standby;
+use crate::member::driver::transfer::Transfer;
+use crate::member::work::run_gate::RunGate;
 use crate::observe::observer::HandoverReason;
 use crate::raft::message::{ReplyBody, RequestBody, RequestId, Willingness};
 use crate::raft::node::{Input, Node};

@@ -2,8 +2,8 @@
 
 use std::cmp::Reverse;
 
-use super::standby::Standby;
 use crate::member::driver::peers::{Peers, members};
+use crate::member::driver::standby::Standby;
 use crate::raft::message::Willingness;
 use crate::raft::node::Node;
 use crate::raft::types::NodeId;

@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
-use super::restart::RUNTIME_BLOCKED;
-use super::standby::Standby;
+use crate::member::driver::standby::Standby;
+use crate::member::work::restart::RUNTIME_BLOCKED;
 use crate::raft::message::Willingness;
 use crate::raft::node::Input;
 use crate::raft::types::Time;

@@ -198,8 +198,9 @@ impl Driver {
             health: self.io.inbox.health(),
             ended: self.ended[group.index].clone(),
             gauges: group.heartbeats.gauges().clone(),
-            running_work: group.running_work.clone(),
-            run_gate: group.run_gate.clone(),
+            link: group.work.link.clone(),
+            running_work: group.work.link.running_work.clone(),
+            run_gate: group.work.run_gate.clone(),
             #[cfg(feature = "jobs")]
             orders: group.orders.clone(),
             is_drained: self.is_drained.clone(),

@@ -15,8 +15,8 @@ impl Policy for Failback {
             return None;
         }
 
-        let Group { node, peers, maintenance, run_gate, .. } = &mut *group.group;
-        let to = maintenance.take_failback(now, node, peers, run_gate)?;
+        let Group { node, peers, maintenance, work, .. } = &mut *group.group;
+        let to = maintenance.take_failback(now, node, peers, &work.run_gate)?;
         Some(group.hand_over(to, HandoverReason::Failback))
     }
 }

@@ -1,10 +1,10 @@
 //! Moves the leadership after failed work. `work/lifecycle.rs` has the failures and the backoff.
 
 use super::policy::Policy;
-use crate::member::driver::error::LossCause;
 use crate::member::driver::group::Group;
 use crate::member::driver::policy::succession;
 use crate::member::driver::step::GroupMut;
+use crate::member::work::loss_cause::LossCause;
 use crate::observe::observer::HandoverReason;
 use crate::raft::event::Revocation;
 use crate::raft::node::{Control, Input};
@@ -15,12 +15,12 @@ pub(super) struct Forgetting;
 
 impl Policy for Forgetting {
     fn next_input(&mut self, group: &mut GroupMut<'_>, now: Time) -> Option<Input> {
-        group.group.lifecycle.expire(now);
+        group.group.work.lifecycle.expire(now);
         None
     }
 
     fn due_at(&self, group: &Group, _: Time) -> Time {
-        group.lifecycle.expires_at()
+        group.work.lifecycle.expires_at()
     }
 }
 
@@ -30,7 +30,7 @@ pub(super) struct AfterFailure;
 impl Policy for AfterFailure {
     fn next_input(&mut self, group: &mut GroupMut<'_>, now: Time) -> Option<Input> {
         let group = &mut *group.group;
-        if !group.has_unhandled_failure() {
+        if !group.work.has_unhandled_failure(&group.node) {
             return None;
         }
         let successor = group.successor_after_failure();
@@ -39,12 +39,16 @@ impl Policy for AfterFailure {
         }
 
         group.control(now, Control::SuccessorAfterFailure(successor));
-        group.lease_in(None)?.revoke(LossCause::WorkEnded);
+        group.work.lease_in(None)?.revoke(LossCause::WorkEnded);
         Some(Input::RevokeFor(Revocation::WorkEnded, HandoverReason::Failure))
     }
 
     fn due_at(&self, group: &Group, _: Time) -> Time {
-        if group.has_unhandled_failure() { group.replies_due_at() } else { Time::NEVER }
+        if group.work.has_unhandled_failure(&group.node) {
+            group.replies_due_at()
+        } else {
+            Time::NEVER
+        }
     }
 }
 
@@ -53,9 +57,9 @@ pub(super) struct InsteadOfBackoff;
 
 impl Policy for InsteadOfBackoff {
     fn next_input(&mut self, group: &mut GroupMut<'_>, now: Time) -> Option<Input> {
-        let Group { node, peers, lifecycle, .. } = &*group.group;
+        let Group { node, peers, work, .. } = &*group.group;
         let backs_off =
-            node.working().is_none() && lifecycle.may_yield(now, node.lease()?.committed_at);
+            node.working().is_none() && work.lifecycle.may_yield(now, node.lease()?.committed_at);
         if !backs_off || !group.group.leads_to_work() {
             return None;
         }
@@ -64,7 +68,7 @@ impl Policy for InsteadOfBackoff {
         if !succession::is_willing(node, peers, &to) {
             return None;
         }
-        group.group.lifecycle.record_yield();
+        group.group.work.lifecycle.record_yield();
         Some(group.hand_over(to, HandoverReason::Failure))
     }
 }

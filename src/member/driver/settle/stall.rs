@@ -14,7 +14,7 @@ pub(super) struct Stall;
 impl Policy for Stall {
     fn next_input(&mut self, group: &mut GroupMut<'_>, now: Time) -> Option<Input> {
         let group = &mut *group.group;
-        if group.has_unhandled_failure() {
+        if group.work.has_unhandled_failure(&group.node) {
             return None;
         }
 
@@ -23,8 +23,11 @@ impl Policy for Stall {
         let cannot_commit = leads && commits.should_resign(now, node, peers);
         let has_stalled_disk = leads && node.should_yield_for_stall();
 
-        group.record_stall(now, has_stalled_disk, cannot_commit);
-        if !cannot_commit || group.defers_stall_handover(now) {
+        if group.work.record_stall(now, has_stalled_disk, cannot_commit) {
+            // The deadlines and the rest that short steps rely on have changed.
+            group.steady = None;
+        }
+        if !cannot_commit || group.work.defers_stall_handover(now) {
             return None;
         }
 
@@ -35,6 +38,6 @@ impl Policy for Stall {
     }
 
     fn after_step(&mut self, group: &mut GroupMut<'_>, _: Time) {
-        group.group.limit_stall_drain();
+        group.group.work.limit_stall_drain();
     }
 }

@@ -46,7 +46,7 @@ impl Policies {
         let now = group.io.clock.now();
         let only_core_is_due = group.group.steady.is_some_and(|steady| now < steady.until)
             && group.group.node_deadline() <= now
-            && now < group.group.lease_deadline();
+            && now < group.group.work.lease_deadline(&group.group.node);
 
         // Only a leader has a lease. Its tick sends heartbeats, while a follower's may campaign.
         if only_core_is_due && group.group.node.lease().is_some() {
@@ -117,7 +117,7 @@ impl GroupMut<'_> {
     /// The short step: [`GroupMut::process_output`] for an output that has only messages.
     fn process_heartbeats(&mut self, now: Time) {
         let mut out = std::mem::take(&mut self.io.out);
-        self.group.publish_lease(&[]);
+        self.group.work.publish_lease(&self.group.node, &[]);
         self.io.observers.push_output(now, &mut self.group.observed(), &out);
         self.record_output(now, &out);
         self.transmit_requests(now, &mut out);

@@ -13,23 +13,27 @@ pub(super) struct WorkStart;
 
 impl Policy for WorkStart {
     fn next_input(&mut self, group: &mut GroupMut<'_>, now: Time) -> Option<Input> {
-        let GroupMut { group, io } = group;
-        if group.can_start_work(now) {
+        let Group { node, work, willingness, .. } = &mut *group.group;
+        if work.can_start(now, node) {
             return Some(Input::WorkStarted);
         }
-        if group.can_join_work(now) {
-            group.deliver_guard(now, &io.mail);
+        if work.can_join(now, node) {
+            work.deliver_guard(now, node);
         }
 
         // The core was told that work had started when the guard was made, so undo that.
-        group.decline_unclaimed(now).then_some(Input::WorkEnded)
+        if work.end_unclaimed() {
+            willingness.decline(now);
+            return Some(Input::WorkEnded);
+        }
+        None
     }
 
     fn after_step(&mut self, group: &mut GroupMut<'_>, now: Time) {
-        group.group.deliver_guard(now, &group.io.mail);
+        group.group.work.deliver_guard(now, &group.group.node);
     }
 
     fn due_at(&self, group: &Group, now: Time) -> Time {
-        group.work_due(now)
+        group.work.start_due(now, &group.node)
     }
 }

@@ -5,16 +5,19 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use tokio::sync::oneshot;
 
 use super::{GroupMut, HasLeft};
 use crate::member::driver::StopReason;
 use crate::member::driver::caller::Caller;
 use crate::member::driver::command::Command;
-use crate::member::driver::error::{LossCause, ProclaimError, ResignError};
+use crate::member::driver::error::{ProclaimError, ResignError};
 use crate::member::driver::peers::links;
 use crate::member::driver::waiter::Waiter;
-use crate::member::work::guard::SessionId;
+use crate::member::work::choices::StartWhen;
+use crate::member::work::guard::{Delivery, SessionId};
 use crate::member::work::lease_cell::OnHandover;
+use crate::member::work::loss_cause::LossCause;
 use crate::observe::job_table::is_table;
 use crate::observe::observer::{
     CollectiveState, Connection, HandoverReason, UserCommand, UserCommandKind,
@@ -30,7 +33,7 @@ impl GroupMut<'_> {
         self.tick_if_due(now)?;
 
         match command {
-            Command::Lead { when, caller } => self.lead(Waiter::Lead { when, caller }),
+            Command::Lead { when, caller } => self.lead(when, caller),
             Command::Verify { term, on_handover, caller } => {
                 self.verify(term, on_handover, caller)?
             }
@@ -39,31 +42,17 @@ impl GroupMut<'_> {
             Command::CommitJobs { term, replaced, value, caller } => {
                 self.replace_value(Some(term), value, caller, |newest| *newest == replaced)?;
             }
-            Command::Resign { reason, term, caller } => self.resign(reason, term, caller)?,
+            Command::Resign { reason, term, caller } => self.resign(reason, term, Some(caller))?,
             Command::Transfer(transfer) => self.transfer(transfer)?,
             Command::ChangeMembers(change) => self.change_members(change)?,
             Command::Campaign { context } => self.campaign(context)?,
             Command::Shutdown(reason) => self.shut_down(reason)?,
-            Command::RunEnded(run) => self.end_run(run)?,
-            Command::WorkEnded { term } => self.end_work(term)?,
-            Command::Report { content, trigger } => self.report_work(*content, trigger),
-            Command::WorkPanicked => {
-                self.group.has_panicked = true;
-                self.note_panic();
-            }
-            Command::ServiceGaveUp => self.group.lifecycle.application.has_given_up = true,
-            Command::Application(event) => self.record_application(event),
-            Command::Runtime(state) => self.record_runtime(state),
-            Command::Unclaimed { guard } => self.group.returned_guard = Some(guard),
-            // What has changed is shared state, which `settle` reads.
-            Command::WaiterGone | Command::Recheck => {}
-            Command::Trial => self.group.lifecycle.allow_trial(now),
+            Command::Work(message) => self.receive_from_work(now, message)?,
             Command::SetFit { fit, why } => self.group.set_fit(fit, why),
             #[cfg(feature = "jobs")]
             Command::SetCheckFailure(why) => self.group.set_check_failure(why),
             Command::SetDrained(change) => self.io.writer.write_drained(change),
             Command::DrainProvisionally => self.drain_provisionally(),
-            Command::SetStatus { status, of_work } => self.set_status(status, of_work),
             Command::AskToJoin => self.ask_to_join(),
             Command::Applicants { mut caller } => {
                 caller.answer(self.group.applicants.newest(now, &self.group.node));
@@ -83,7 +72,7 @@ impl GroupMut<'_> {
     pub(super) fn set_status(&mut self, status: Option<Arc<str>>, of_work: Option<SessionId>) {
         match of_work {
             None => self.group.members.set_status(status),
-            Some(session) if self.group.works_in(session.term) => {
+            Some(session) if self.group.work.runs_in(session.term) => {
                 self.group.members.set_work_status(session, status);
             }
             // That work has ended.
@@ -108,11 +97,9 @@ impl GroupMut<'_> {
     }
 
     /// Registers a call that waits for leadership. That ends the unreadiness after a panic.
-    fn lead(&mut self, waiter: Waiter) {
-        self.group.has_panicked = false;
+    fn lead(&mut self, when: StartWhen, caller: oneshot::Sender<Delivery>) {
+        self.group.work.add_call(when, caller);
         self.io.inbox.condition().set_panicked(self.group.index, false);
-
-        self.group.wait(waiter);
 
         // Work that starts at election ends the wait for a leader that appears to have crashed.
         if self.group.node.suspects_leader() {
@@ -128,7 +115,7 @@ impl GroupMut<'_> {
         on_handover: OnHandover,
         mut caller: Caller<Result<(), LossCause>>,
     ) -> Result<(), HasLeft> {
-        let Some(lease) = self.group.lease_in(Some(term)) else {
+        let Some(lease) = self.group.work.lease_in(Some(term)) else {
             caller.answer(Err(LossCause::Stopped));
             return Ok(());
         };
@@ -159,7 +146,7 @@ impl GroupMut<'_> {
         may_replace: impl FnOnce(&Bytes) -> bool,
     ) -> Result<(), HasLeft> {
         self.revoke_lapsed()?;
-        let lease = match self.group.lease_in(term) {
+        let lease = match self.group.work.lease_in(term) {
             // After `TimeoutNow` the successor may be elected without the value.
             Some(lease) if !self.group.node.is_handing_over() => lease,
             _ => {
@@ -185,16 +172,16 @@ impl GroupMut<'_> {
 
     /// Gives up the leadership. `term` is set if the work asks, so that it cannot end a later term.
     /// A transfer that still waits for its target's report is decided first, while this node leads.
-    fn resign(
+    pub(super) fn resign(
         &mut self,
         reason: HandoverReason,
         term: Option<Term>,
         caller: Option<Caller<Result<(), ResignError>>>,
     ) -> Result<(), HasLeft> {
-        self.group.lifecycle.short_terms.record_resignation(term);
+        self.group.work.lifecycle.short_terms.record_resignation(term);
         self.decide_transfer_now()?;
 
-        let Some(lease) = self.group.lease_in(term) else {
+        let Some(lease) = self.group.work.lease_in(term) else {
             if let Some(mut caller) = caller {
                 caller.answer(Err(ResignError::NotLeader { leader: self.group.other_leader() }));
             }

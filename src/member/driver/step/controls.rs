@@ -28,7 +28,7 @@ impl GroupMut<'_> {
         let is_routine = self.group.steady.is_some()
             && matches!(input, Input::Reply(reply) if reply.verdict.is_granted());
         if !is_routine && self.group.node.working().is_some() {
-            let is_idle = !self.group.running_work.runs_application();
+            let is_idle = !self.group.work.link.running_work.runs_application();
             self.group.switch(now, |sent| &mut sent.is_work_idle, is_idle, Control::WorkIsIdle);
         }
     }
@@ -41,7 +41,7 @@ impl GroupMut<'_> {
             group.control_before_step(now, Control::EarlyElection(group.wants_early_election()));
         }
         if group.node.lease().is_some() {
-            let defers = group.defers_stall_handover(now);
+            let defers = group.work.defers_stall_handover(now);
             group.switch(
                 now,
                 |sent| &mut sent.defers_stall,

@@ -2,12 +2,20 @@
 
 use super::{GroupMut, HasLeft};
 use crate::raft::node::Input;
-use crate::raft::types::Time;
+use crate::raft::types::{Term, Time};
 
 impl GroupMut<'_> {
     pub(in crate::member::driver) fn serve_deadline(&mut self) -> Result<(), HasLeft> {
         let now = self.io.clock.now();
-        self.group.tick(now, &mut self.io.observers);
+        if let Some(Term(term)) = self.group.work.tick(now) {
+            let group = self.group.id.clone();
+            self.io.observers.log(move || {
+                tracing::warn!(
+                    target: "hustings::election", %group, term,
+                    "the work is still running after its lease ended: only the fencing token protects its writes"
+                );
+            });
+        }
 
         if self.group.shutdown_deadline <= now {
             let group = self.group.id.clone();
@@ -32,7 +40,7 @@ impl GroupMut<'_> {
             return Ok(());
         }
 
-        if self.group.drain_expired(now) {
+        if now >= self.group.work.drained_at(&self.group.node) {
             self.step(Input::DrainExpired)?;
         }
         // A core without a record must know before the tick whether it may bootstrap.

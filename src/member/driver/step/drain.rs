@@ -1,7 +1,7 @@
 //! Begins and ends this member's drain. `settle/standby.rs` then hands over.
 
 use super::GroupMut;
-use crate::member::driver::run_gate::REQUEST_LIFETIME;
+use crate::member::work::run_gate::REQUEST_LIFETIME;
 
 impl GroupMut<'_> {
     pub(in crate::member::driver) fn change_drained(&mut self, drained: bool) {

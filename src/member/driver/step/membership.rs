@@ -51,7 +51,7 @@ impl GroupMut<'_> {
         if let Err(error) = self.set_address(&request) {
             return refuse(request, error);
         }
-        if is_voter && let Some(lease) = self.group.lease_in(None) {
+        if is_voter && let Some(lease) = self.group.work.lease_in(None) {
             return self.begin_move(request, lease);
         }
         self.begin_add_or_remove(request)
@@ -68,7 +68,7 @@ impl GroupMut<'_> {
 
     fn begin_add_or_remove(&mut self, request: MemberChange) -> Result<(), HasLeft> {
         let MemberChange { change, node, caller, .. } = request;
-        let lease = self.group.lease_in(None);
+        let lease = self.group.work.lease_in(None);
         self.group.wait(Waiter::Change { lease, change, node: node.clone(), caller });
 
         self.step(match change {

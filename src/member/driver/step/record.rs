@@ -50,10 +50,10 @@ impl GroupMut<'_> {
             _ => {}
         }
 
-        let Group { node, applicants, maintenance, lifecycle, pace, .. } = &mut *self.group;
+        let Group { node, applicants, maintenance, work, pace, .. } = &mut *self.group;
         applicants.record_input(now, node, input);
         maintenance.record_input(node, input);
-        lifecycle.short_terms.record_input(node, input);
+        work.lifecycle.short_terms.record_input(node, input);
         if let Some(pace) = pace {
             pace.record_input(now, input);
         }
@@ -192,9 +192,10 @@ impl GroupMut<'_> {
     fn update_conditions(&mut self, now: Time) -> Vec<ConditionNews> {
         let GroupMut { group, io } = self;
         let idle_reason = group.idle_reason();
-        let Group { node, peers, diagnosis, lifecycle, running_work, members, .. } = &mut **group;
+        let Group { node, peers, diagnosis, work, members, .. } = &mut **group;
+        let running_work = &work.link.running_work;
 
-        diagnosis.record_failing(lifecycle.failing());
+        diagnosis.record_failing(work.lifecycle.failing());
         diagnosis.record_certificates(&io.gauges);
         diagnosis.record_jobs(now, &io.clock, node, running_work);
         diagnosis.record_work(now, running_work);
@@ -221,7 +222,7 @@ impl GroupMut<'_> {
     /// Tells the observers of changed peers and conditions, and of this member's state if due.
     fn push_reports(&mut self, now: Time, updates: Vec<ConditionNews>) {
         let GroupMut { group, io } = self;
-        let Group { index, node, peers, diagnosis, running_work, .. } = &mut **group;
+        let Group { index, node, peers, diagnosis, work, .. } = &mut **group;
 
         if !updates.is_empty() || peers.needs_review() || now >= diagnosis.reports.alive_at() {
             let of_peers = peers.review(now, node);
@@ -237,6 +238,7 @@ impl GroupMut<'_> {
         if now >= diagnosis.reports.alive_at() {
             let contacts = peers.take_contacts(now, node);
             let is_custom = io.gauges.has_custom_transport();
+            let running_work = &work.link.running_work;
             let sign = diagnosis.reports.sign_of_life(now, node, contacts, running_work, is_custom);
             io.observers.push_report(sign);
         }

@@ -1,19 +1,19 @@
 //! Decides a requested transfer, before the work is asked to stop.
 //!
 //! A member's last report may be a heartbeat old, or hidden by its restart quarantine. So the
-//! leader first sends a round of heartbeats, and applies the rule of `policy::target` to the replies.
+//! leader first sends a round of heartbeats, and applies the rule of `target` to the replies.
 //!
 //! `transfer` sends that round, `settle/transfer.rs` waits for it, and `decide_transfer` picks the
 //! successor or refuses.
 
 use super::{GroupMut, HasLeft};
-use crate::member::driver::command::Transfer;
 use crate::member::driver::error::TransferError;
 use crate::member::driver::group::Group;
 use crate::member::driver::policy::maintenance::RequestedTransfer;
 use crate::member::driver::policy::spread::{self, GroupReport};
 use crate::member::driver::policy::succession;
-use crate::member::driver::policy::target::{self, Obstacle};
+use crate::member::driver::target::{self, Obstacle};
+use crate::member::driver::transfer::Transfer;
 use crate::member::driver::waiter::Waiter;
 use crate::observe::observer::{CollectiveState, HandoverReason, MemberState, UserCommandKind};
 use crate::raft::message::RequestId;
@@ -35,7 +35,8 @@ impl GroupMut<'_> {
         }
 
         let asked_after = self.group.peers.newest_request();
-        let deadline = self.io.clock.now() + self.group.slowest_timing().election_timeout_min / 2;
+        let deadline =
+            self.io.clock.now() + self.group.node.slowest_timing().election_timeout_min / 2;
         self.group.maintenance.requested =
             Some(Box::new(RequestedTransfer { transfer, asked_after, deadline }));
         self.step(Input::Heartbeat)
@@ -103,7 +104,7 @@ impl GroupMut<'_> {
         };
 
         // This comes after the refusals, since a transfer that cannot happen must hold no run back.
-        if spares_runs && !self.group.run_gate.may_move_on_order(self.io.clock.now()) {
+        if spares_runs && !self.group.work.run_gate.may_move_on_order(self.io.clock.now()) {
             caller.answer(Err(TransferError::RunInProgress));
             return None;
         }
@@ -114,7 +115,7 @@ impl GroupMut<'_> {
             self.push_command(UserCommandKind::Transfer, context);
         }
         // `None` selects the current lease, whatever its term. The caller waits for the outcome.
-        let lease = self.group.lease_in(None);
+        let lease = self.group.work.lease_in(None);
         self.group.wait(Waiter::Transfer { lease, caller });
         Some(Input::TransferFor(successor, reason))
     }
@@ -138,7 +139,7 @@ impl GroupMut<'_> {
     /// Returns the refusals that do not depend on the state of the target.
     fn check_transfer(&self, transfer: &Transfer) -> Result<(), TransferError> {
         let leader = self.group.other_leader();
-        if self.group.lease_in(transfer.term).is_none() {
+        if self.group.work.lease_in(transfer.term).is_none() {
             return Err(TransferError::NotLeader { leader });
         }
 

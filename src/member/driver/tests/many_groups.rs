@@ -10,7 +10,8 @@ use tokio::time::Instant;
 use super::{TIMEOUT, config};
 use crate::host::clock::{BoxedTask, Clock, Simulated};
 use crate::host::storage::memory::VolatileStorage;
-use crate::member::driver::{self, Caller, Command, Handle, Options, Setup, StartWhen, StopReason};
+use crate::member::driver::{self, Command, Handle, Options, Setup, StopReason};
+use crate::member::work::choices::StartWhen;
 use crate::member::work::guard::Guard;
 use crate::net::transport::memory::MemoryNetwork;
 use crate::raft::event::Role;
@@ -78,7 +79,7 @@ async fn start(
 }
 
 async fn lead(handle: &Handle) -> Arc<Guard> {
-    let (caller, guard) = Caller::new();
+    let (caller, guard) = tokio::sync::oneshot::channel();
     handle.send(Command::Lead { when: StartWhen::Exclusive, caller });
     guard.await.expect("it runs").accept().expect("accepted once")
 }

@@ -4,9 +4,9 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use super::{ElectorBuilder, StorageKind};
-use crate::member::driver::OnStall;
 #[cfg(doc)]
 use crate::member::elector::Elector;
+use crate::member::work::choices::OnStall;
 #[cfg(doc)]
 use crate::raft::config::Timing;
 

@@ -157,7 +157,7 @@ impl ElectorBuilder {
         let all_groups: Arc<[_]> = handles.as_slice().into();
         let elector = |(handle, group)| Elector {
             shared: Arc::new(Shared {
-                handle,
+                handle: Arc::new(handle),
                 group,
                 recent: recent.clone(),
                 telemetry: telemetry.clone(),

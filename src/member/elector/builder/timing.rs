@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use super::ElectorBuilder;
-use crate::member::driver::OnStall;
 use crate::member::elector::groups;
+use crate::member::work::choices::OnStall;
 use crate::raft::config::TOLERANCE_RECOMMENDED;
 use crate::raft::config::{Config, ConfigError, Timing};
 

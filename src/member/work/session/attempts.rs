@@ -14,9 +14,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use crate::member::driver::{Command, LossCause, OnStall};
+use crate::member::work::choices::OnStall;
 use crate::member::work::end_state::EndState;
 use crate::member::work::lease_cell::OnHandover;
+use crate::member::work::link::Message;
+use crate::member::work::loss_cause::LossCause;
 use crate::member::work::news::WorkEnd;
 use crate::member::work::session::own_time::{Limit, OwnTime};
 use crate::member::work::session::{OwnedSession, Session};
@@ -60,7 +62,7 @@ impl OwnedSession {
             own_time: OwnTime::new(limits.own),
             finish_limit: limits.finish,
             ending: EndState::below(lost, lost),
-            ..Session::new(&parent.handle, guard, limits.watchdog, None)
+            ..Session::new(&parent.link, guard, limits.watchdog, None)
         });
 
         let mut purpose = session.liveness.purpose();
@@ -92,7 +94,7 @@ impl Session {
     /// about the application, which may be busy with its own shutdown.
     pub(crate) fn record_timeout(&self, now: Time) {
         if self.lease.stop_cause().is_none() {
-            self.handle.running_work.record_timeout(now);
+            self.link.running_work.record_timeout(now);
         }
     }
 
@@ -119,13 +121,13 @@ impl Session {
     /// Returns `false`, and does nothing, if no stop was requested or other work still runs.
     pub(crate) fn abandon_attempts(&self, stuck: usize) -> bool {
         // The count includes this session, which schedules the attempts.
-        if self.lease.stop_cause().is_none() || self.handle.running_work.count() > stuck + 1 {
+        if self.lease.stop_cause().is_none() || self.link.running_work.count() > stuck + 1 {
             return false;
         }
 
         // Bring the drain limit forward to now, and wake the driver to act on it.
         self.lease.end_drain();
-        self.send(Command::Recheck);
+        self.send(Message::Changed);
         true
     }
 
@@ -141,12 +143,12 @@ impl Session {
 
     /// The committed proclaimed value, in which the scheduler stores the job table.
     pub(crate) fn proclaimed(&self) -> Bytes {
-        self.handle.proclaimed.borrow().clone().unwrap_or_default()
+        self.link.proclaimed.borrow().clone().unwrap_or_default()
     }
 
     /// Sets or clears the text of the condition `job_table`, and wakes the driver to publish it.
     pub(crate) fn set_job_table_problem(&self, problem: Option<String>) {
-        self.handle.running_work.set_job_table_problem(problem);
-        self.send(Command::Recheck);
+        self.link.running_work.set_job_table_problem(problem);
+        self.send(Message::Changed);
     }
 }

@@ -5,8 +5,9 @@
 
 use std::time::Duration;
 
-use crate::member::driver::{Command, LossCause};
 use crate::member::work::lease_cell::OnHandover;
+use crate::member::work::link::Message;
+use crate::member::work::loss_cause::LossCause;
 use crate::member::work::news::WorkEvent;
 use crate::member::work::session::Session;
 use crate::observe::observer::HandoverReason;
@@ -93,7 +94,7 @@ impl Session {
             // The holder has renewed its lease. That is no progress, so the timeout runs on.
             WorkEvent::Renewed => self.liveness.reported.record_renewal(now),
             WorkEvent::FellSilent | WorkEvent::Resumed => {
-                self.handle.running_work.set_lapsed(&self.liveness, event == WorkEvent::FellSilent);
+                self.link.running_work.set_lapsed(&self.liveness, event == WorkEvent::FellSilent);
                 let silent_for = self.progress(now).renewed_ago.unwrap_or_default();
                 self.report_silence(now, silent_for, event == WorkEvent::FellSilent);
             }
@@ -109,7 +110,7 @@ impl Session {
             // `Recheck` makes the driver notice the lost lease, and end the leadership.
             WorkEvent::LeaseRanOut => {
                 self.lease.lose(LossCause::LeaseLapsed);
-                self.send(Command::Recheck);
+                self.send(Message::Changed);
             }
         }
     }

@@ -33,13 +33,13 @@ impl Session {
             RequestsState::Admitted => (RequestsCode::Admitted, None),
             RequestsState::Starting => (RequestsCode::Starting, None),
             RequestsState::CheckFailing(error) => (RequestsCode::CheckFailing, Some(&**error)),
-            _ if self.handle.running_work.are_requests_paused() => (RequestsCode::Paused, None),
+            _ if self.link.running_work.are_requests_paused() => (RequestsCode::Paused, None),
             RequestsState::Stopping => (RequestsCode::Stopping, None),
             RequestsState::Ended => (RequestsCode::Ended, None),
         };
 
         let (work_term, now) = (self.lease.term, self.lease.now());
-        let mut log = self.handle.running_work.requests();
+        let mut log = self.link.running_work.requests();
         log.take_if(|log| log.term < work_term);
         let log = log.get_or_insert_with(|| Box::new(RequestsLog::new(work_term, now)));
 

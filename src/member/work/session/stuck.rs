@@ -5,8 +5,8 @@
 
 use std::time::Duration;
 
-use crate::member::driver::Command;
 use crate::member::work::lease_cell::Phase;
+use crate::member::work::link::Message;
 use crate::member::work::running::Overrun;
 use crate::member::work::session::Session;
 use crate::raft::types::Time;
@@ -29,8 +29,8 @@ impl Session {
             Some(name) => name.clone(),
             None => format!("the work of term {}", self.lease.term.0),
         };
-        self.handle.running_work.set_overrun(&self.liveness, name, overrun);
-        self.send(Command::Recheck);
+        self.link.running_work.set_overrun(&self.liveness, name, overrun);
+        self.send(Message::Changed);
     }
 
     /// Checks for work that runs on after the end of its lease, and returns when to check again.

@@ -13,7 +13,7 @@ use crate::member::driver::disk_check::DiskCheck;
 use crate::member::driver::monitor::stalls;
 use crate::member::driver::peers::{Peers, judged_timeout};
 use crate::member::driver::policy::addresses::LISTEN_TIME_WITH_RULE;
-use crate::member::driver::policy::standby::NoWork;
+use crate::member::driver::standby::NoWork;
 use crate::member::work::running::ApplicationFault;
 use crate::observe::conditions::{ConditionKind, PeerCause, PeerState, Severity};
 use crate::observe::work_state::WorkFailure;

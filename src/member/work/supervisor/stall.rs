@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use super::Group;
+use super::Supervisor;
 use crate::raft::types::Time;
 
 /// The least time from a stall of the disk to its deadline. Such a leader still commits through its
@@ -19,44 +19,39 @@ pub(super) struct StalledSince {
     commits: Option<Time>,
 }
 
-impl StalledSince {
-    pub(super) fn is_stalled(self) -> bool {
-        self != StalledSince::default()
+impl Supervisor {
+    pub(crate) fn is_stalled(&self) -> bool {
+        self.stalled_since != StalledSince::default()
     }
-}
 
-impl Group {
-    /// Records which stalls ask for a handover now. One that has passed is forgotten.
-    pub(in crate::member::driver) fn record_stall(
-        &mut self,
-        now: Time,
-        of_disk: bool,
-        of_commits: bool,
-    ) {
+    /// Records which stalls ask for a handover now, and returns whether that is news. One that has
+    /// passed is forgotten.
+    pub(crate) fn record_stall(&mut self, now: Time, of_disk: bool, of_commits: bool) -> bool {
         let before = self.stalled_since;
         self.stalled_since = StalledSince {
             disk: of_disk.then(|| before.disk.unwrap_or(now)),
             commits: of_commits.then(|| before.commits.unwrap_or(now)),
         };
 
-        if self.stalled_since != before {
-            self.run_gate.lock().is_stalled = self.stalled_since.is_stalled();
-            if let Some(lease) = &self.lease {
-                lease.set_stall_deadline(self.stall_deadline());
-            }
-            // The deadlines and the rest that short steps rely on have changed.
-            self.steady = None;
+        if self.stalled_since == before {
+            return false;
         }
+
+        self.run_gate.lock().is_stalled = self.is_stalled();
+        if let Some(lease) = &self.lease {
+            lease.set_stall_deadline(self.stall_deadline());
+        }
+        true
     }
 
     /// Whether a handover for a stall has to wait for runs.
-    pub(in crate::member::driver) fn defers_stall_handover(&self, now: Time) -> bool {
+    pub(crate) fn defers_stall_handover(&self, now: Time) -> bool {
         let gate = self.run_gate.lock();
         gate.runs_end == Time::NEVER && now + gate.stop_time < self.stall_deadline()
     }
 
     /// Ends the drain at the stall's deadline.
-    pub(in crate::member::driver) fn limit_stall_drain(&self) {
+    pub(crate) fn limit_stall_drain(&self) {
         if let Some(lease) = &self.lease {
             lease.limit_drain(self.stall_deadline());
         }
@@ -64,7 +59,7 @@ impl Group {
 
     fn stall_deadline(&self) -> Time {
         let StalledSince { disk, commits } = self.stalled_since;
-        let drain_limit = self.options.drain_limit;
+        let drain_limit = self.drain_limit;
         let of_disk = disk.map_or(Time::NEVER, |since| since + drain_limit.max(DISK_WAIT_MIN));
         let of_commits = commits.map_or(Time::NEVER, |since| since + drain_limit);
         of_disk.min(of_commits)
