@@ -18,6 +18,7 @@ use tokio_util::sync::CancellationToken;
 use super::command::DrainChange;
 use super::error::StartError;
 use super::group::Group;
+use super::group::pause::is_late;
 use super::io::{Io, OpenRequest};
 use super::mailbox::{Mail, Mailbox, Quota};
 use super::peers::is_member;
@@ -169,7 +170,7 @@ impl Driver {
     fn dispatch(&mut self, mail: Mail) {
         match mail {
             Mail::Input(at, input) => {
-                self.with_policies(at, |policies, group| policies.receive(group, input))
+                self.with_policies(at, |policies, group| policies.receive(group, input));
             }
             Mail::Command(at, command) => {
                 // If the group has stopped, the caller learns it from the dropped channel.
@@ -406,7 +407,9 @@ impl Driver {
         }
 
         let mut due = self.io.deadlines.due(now);
-        due.any(|(deadline, at)| self.group(at).is_some_and(|group| group.is_late(now, deadline)))
+        due.any(|(deadline, at)| {
+            self.group(at).is_some_and(|group| is_late(now, deadline, &group.node))
+        })
     }
 
     /// Reads the requests that arrived in a pause, so that nobody campaigns against a live leader.

@@ -41,7 +41,9 @@ impl GroupMut<'_> {
     pub(super) fn receive(&mut self, input: Input) -> Result<(), HasLeft> {
         // A drained member or a witness that is asked for a vote probes its leader, which learns
         // from this that the candidate is cut off from it.
-        if let Some(leader) = self.group.maintenance.leader_to_notify(&self.group.node, &input) {
+        if let Some(leader) =
+            self.group.plans.maintenance.leader_to_notify(&self.group.node, &input)
+        {
             self.probe(&leader);
         }
 
@@ -72,7 +74,8 @@ impl GroupMut<'_> {
         self.update_work_activity(now, &input);
 
         let GroupMut { group, io } = self;
-        io.has_paused |= group.notice_pause(now, io.deadlines.get(group.index), &mut io.out);
+        let deadline = io.deadlines.get(group.index);
+        io.has_paused |= group.pause.notice(now, deadline, &mut group.node, &mut io.out);
         self.record_input(now, &input);
         self.update_controls(now, &input);
 
@@ -81,11 +84,11 @@ impl GroupMut<'_> {
         let announcement = Advertisement::announced_in(&input);
         // After a pause of its process, a follower first listens for the next heartbeat. A tick
         // would start a campaign, so drop one that a command queued during the pause has asked for.
-        if !(matches!(input, Input::Tick) && group.is_listening(now)) {
+        if !(matches!(input, Input::Tick) && group.pause.is_listening(now, &group.node)) {
             group.node.step(now, input, &mut io.out);
         }
 
-        group.advertisement.accept(&group.node, announcement);
+        group.plans.advertisement.accept(&group.node, announcement);
         now
     }
 
@@ -108,7 +111,7 @@ impl GroupMut<'_> {
         self.io.observers.push_output(now, &mut self.group.observed(), &out);
         self.report_handover(&out.events);
         self.record_output(now, &out);
-        self.group.publish_events(&out.events);
+        self.group.published.send_events(&out.events);
 
         self.transmit_requests(now, &mut out);
         self.transmit_replies(now, &mut out);
@@ -139,7 +142,7 @@ impl GroupMut<'_> {
     /// leader stays unless it can be replaced.
     pub(super) fn receive_disk_check(&mut self, check: DiskCheck) -> Result<(), HasLeft> {
         let (now, index) = (self.io.clock.now(), self.group.index);
-        self.group.diagnosis.record_disk_check(&self.group.node, check);
+        self.group.monitors.diagnosis.record_disk_check(&self.group.node, check);
 
         match check {
             DiskCheck::Took(_) => {}
@@ -180,9 +183,9 @@ impl GroupMut<'_> {
             if let RequestBody::AppendEntries { election, .. } = &mut request.body {
                 *election = io.observers.election(group.index);
             }
-            group.advertisement.attach(&mut request);
+            group.plans.advertisement.attach(&mut request);
             if let (Some((_, ended)), Some((term, note))) =
-                (request.ended_leadership(), group.handover)
+                (request.ended_leadership(), group.plans.handover)
             {
                 request.handover = (ended == term).then_some(note);
             }
@@ -190,7 +193,7 @@ impl GroupMut<'_> {
             // The observer thread builds the spans, so a request gets its trace context from ids
             // that were reserved in advance, or else asks that thread. An unsampled heartbeat needs
             // none.
-            let is_unsampled = is_heartbeat && !group.heartbeats.is_sampled(request.id);
+            let is_unsampled = is_heartbeat && !group.monitors.heartbeats.is_sampled(request.id);
             let contexts = if is_unsampled {
                 None
             } else if let Some(reserved) = io.observers.reserved(group.index, request.id) {
@@ -220,7 +223,7 @@ impl GroupMut<'_> {
             let Some(request) = self.io.open_requests.remove(&call) else { continue };
             if let ReplyBody::Append { clock, .. } = &mut reply.body {
                 self.review_links(now);
-                if self.group.heartbeats.take_clock_due(now) || request.is_traced {
+                if self.group.monitors.heartbeats.take_clock_due(now) || request.is_traced {
                     *clock = self.io.clock.comparable_wall();
                 }
             }
@@ -234,7 +237,7 @@ impl GroupMut<'_> {
 
     /// Schedules the removal of former members from the transport, after their last messages.
     fn forget_departed(&mut self, events: &[Event]) {
-        for node in self.group.departed(events) {
+        for node in self.group.published.departed(events) {
             let delay = self.group.node.slowest_timing().election_timeout_max;
             let mail = self.io.mail.clone();
             let clock = self.io.clock.clone();
@@ -249,8 +252,8 @@ impl GroupMut<'_> {
     /// members apart from those of other senders.
     fn publish_members(&mut self) {
         let record = self.group.node.hard_state().record.as_ref().map(|record| record.id);
-        if self.group.published_members != record {
-            self.group.published_members = record;
+        if self.group.published.in_inbox != record {
+            self.group.published.in_inbox = record;
             self.list_members();
         }
     }

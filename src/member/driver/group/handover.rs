@@ -14,14 +14,14 @@ impl Group {
 
     /// Like [`Group::may_hand_over`], for a member that is not on standby.
     pub(in crate::member::driver) fn leads_to_work(&self) -> bool {
-        self.may_hand_over() && self.maintenance.standby().is_none()
+        self.may_hand_over() && self.plans.maintenance.standby().is_none()
     }
 
     /// Returns the member that should try the work next, which is this one if no other can.
     pub(in crate::member::driver) fn successor_after_failure(&self) -> Option<NodeId> {
         // Priorities count only if no other member's failure is known in this term. Otherwise the
         // top two members would pass the work back and forth.
-        let is_first_failure = self.maintenance.failure_seen_in != Some(self.node.term());
+        let is_first_failure = self.plans.maintenance.failure_seen_in != Some(self.node.term());
         succession::after_failure(&self.node, &self.peers, is_first_failure)
     }
 

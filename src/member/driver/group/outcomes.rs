@@ -160,7 +160,7 @@ fn proclaim_outcome(
     patient_until: Time,
 ) -> Option<Result<(), ProclaimError>> {
     if let Some(index) = index
-        && let Some(committed) = group.committed()
+        && let Some(committed) = group.published.committed
         && committed.term == lease.term
         && committed.index >= index
     {
@@ -171,7 +171,7 @@ fn proclaim_outcome(
     let now = group.clock.now();
     let is_abandoned = lease.stop_cause().is_some()
         && now >= patient_until
-        && group.commits.is_stalled(now, &group.node);
+        && group.plans.commits.is_stalled(now, &group.node);
     if group.work.holds_lease(lease) && !is_abandoned {
         return None;
     }

@@ -11,7 +11,8 @@ impl Driver {
         }
 
         let groups = self.groups.iter().flatten();
-        bootstrap.review(groups.map(|group| (&group.node, group.diagnosis.record_holders())));
+        bootstrap
+            .review(groups.map(|group| (&group.node, group.monitors.diagnosis.record_holders())));
         if bootstrap.is_open {
             return;
         }

@@ -168,7 +168,7 @@ impl Driver {
         let route = ReplyRoute { mail: io.mail.clone(), group: index, gauges };
         let mut group =
             Group::new(route, node, peers, diagnosis, running_work, options, io.clock.clone());
-        group.heartbeats.gauges().watch_conditions(group.diagnosis.conditions());
+        group.monitors.heartbeats.gauges().watch_conditions(group.monitors.diagnosis.conditions());
         group.set_drained(self.is_drained.load(Ordering::Relaxed));
         self.groups.push(Some(group));
         self.policies.push(Policies::new());
@@ -182,7 +182,7 @@ impl Driver {
 
     /// Returns the handle through which an `Elector` sends commands to `group` and reads its state.
     pub(super) fn handle(&self, group: &Group) -> Handle {
-        let published = group.published();
+        let published = &group.published;
         Handle {
             mail: self.io.mail.clone(),
             group: group.index,
@@ -193,11 +193,11 @@ impl Driver {
             #[cfg(all(feature = "jobs", feature = "telemetry"))]
             observers: self.io.observers.queue(),
             members: published.members.subscribe(),
-            conditions: group.diagnosis.conditions(),
+            conditions: group.monitors.diagnosis.conditions(),
             inbox: self.io.inbox.clone(),
             health: self.io.inbox.health(),
             ended: self.ended[group.index].clone(),
-            gauges: group.heartbeats.gauges().clone(),
+            gauges: group.monitors.heartbeats.gauges().clone(),
             link: group.work.link.clone(),
             running_work: group.work.link.running_work.clone(),
             run_gate: group.work.run_gate.clone(),

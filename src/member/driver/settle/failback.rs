@@ -11,12 +11,12 @@ pub(super) struct Failback;
 
 impl Policy for Failback {
     fn next_input(&mut self, group: &mut GroupMut<'_>, now: Time) -> Option<Input> {
-        if !group.group.maintenance.has_failback() || !group.group.leads_to_work() {
+        if !group.group.plans.maintenance.has_failback() || !group.group.leads_to_work() {
             return None;
         }
 
-        let Group { node, peers, maintenance, work, .. } = &mut *group.group;
-        let to = maintenance.take_failback(now, node, peers, &work.run_gate)?;
+        let Group { node, peers, work, plans, .. } = &mut *group.group;
+        let to = plans.maintenance.take_failback(now, node, peers, &work.run_gate)?;
         Some(group.hand_over(to, HandoverReason::Failback))
     }
 }

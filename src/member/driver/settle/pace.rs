@@ -10,7 +10,7 @@ pub(super) struct Pacing;
 
 impl Policy for Pacing {
     fn next_input(&mut self, group: &mut GroupMut<'_>, now: Time) -> Option<Input> {
-        let Group { pace, node, .. } = &mut *group.group;
-        pace.as_mut()?.change(now, node)
+        let Group { node, plans, .. } = &mut *group.group;
+        plans.pace.as_mut()?.change(now, node)
     }
 }

@@ -10,10 +10,10 @@ pub(super) struct DeferredShutdown;
 
 impl Policy for DeferredShutdown {
     fn next_input(&mut self, group: &mut GroupMut<'_>, now: Time) -> Option<Input> {
-        group.group.resumes_shutdown(now).then_some(Input::Shutdown)
+        group.group.shutdown.resumes(now, &group.group.node).then_some(Input::Shutdown)
     }
 
     fn due_at(&self, group: &Group, _: Time) -> Time {
-        group.admission_wait_until.unwrap_or(Time::NEVER)
+        group.shutdown.deferred_until.unwrap_or(Time::NEVER)
     }
 }

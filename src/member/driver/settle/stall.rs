@@ -18,9 +18,9 @@ impl Policy for Stall {
             return None;
         }
 
-        let Group { node, peers, commits, .. } = &*group;
+        let Group { node, peers, plans, .. } = &*group;
         let leads = node.lease().is_some_and(|lease| !lease.revoked);
-        let cannot_commit = leads && commits.should_resign(now, node, peers);
+        let cannot_commit = leads && plans.commits.should_resign(now, node, peers);
         let has_stalled_disk = leads && node.should_yield_for_stall();
 
         if group.work.record_stall(now, has_stalled_disk, cannot_commit) {
@@ -32,7 +32,7 @@ impl Policy for Stall {
         }
 
         // A transfer needs the last record to be committed, so this leader can only resign.
-        group.commits.record_resignation(now, &group.node);
+        group.plans.commits.record_resignation(now, &group.node);
         group.control(now, Control::AbandonCommit);
         Some(Input::RevokeFor(Revocation::Resigning, HandoverReason::CommitStalled))
     }

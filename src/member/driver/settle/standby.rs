@@ -18,7 +18,7 @@ pub(super) struct ProvisionalDrain;
 
 impl Policy for ProvisionalDrain {
     fn next_input(&mut self, group: &mut GroupMut<'_>, now: Time) -> Option<Input> {
-        if now >= group.group.maintenance.drained_until? {
+        if now >= group.group.plans.maintenance.drained_until? {
             group.group.set_drained_until(None);
             group.note_standby();
         }
@@ -26,7 +26,7 @@ impl Policy for ProvisionalDrain {
     }
 
     fn due_at(&self, group: &Group, _: Time) -> Time {
-        group.maintenance.drained_until.unwrap_or(Time::NEVER)
+        group.plans.maintenance.drained_until.unwrap_or(Time::NEVER)
     }
 }
 
@@ -35,16 +35,16 @@ pub(super) struct FromStandby;
 
 impl Policy for FromStandby {
     fn next_input(&mut self, group: &mut GroupMut<'_>, now: Time) -> Option<Input> {
-        let reason = group.group.maintenance.standby()?.reason();
+        let reason = group.group.plans.maintenance.standby()?.reason();
         if !group.group.may_hand_over() {
             return None;
         }
 
         // A second transfer in one term waits for the work to end, and for `RETRY_AFTER`.
-        let Group { node, maintenance, .. } = &*group.group;
+        let Group { node, plans, .. } = &*group.group;
         let term = node.term();
         let works = node.working().is_some();
-        let may_try = match maintenance.handed_over {
+        let may_try = match plans.maintenance.handed_over {
             Some((tried_in, at)) if tried_in == term => {
                 !works && now.since(at) >= node.timing().election_timeout_max * RETRY_AFTER
             }
@@ -52,14 +52,18 @@ impl Policy for FromStandby {
         };
 
         if may_try && let Some(to) = successor(group.group, now) {
-            group.group.maintenance.handed_over = Some((term, now));
+            group.group.plans.maintenance.handed_over = Some((term, now));
             return Some(group.hand_over(to, reason));
         }
         works.then_some(Input::RevokeFor(Revocation::Resigning, reason))
     }
 
     fn due_at(&self, group: &Group, _: Time) -> Time {
-        if group.maintenance.standby().is_some() { group.replies_due_at() } else { Time::NEVER }
+        if group.plans.maintenance.standby().is_some() {
+            group.replies_due_at()
+        } else {
+            Time::NEVER
+        }
     }
 }
 
@@ -85,14 +89,14 @@ fn successor(group: &mut Group, now: Time) -> Option<NodeId> {
 /// A voter that it cannot reach might work, but gets no votes while the others follow this leader.
 /// So leadership moves to a member that may reach that voter and hand over to it.
 fn next_on_standby(group: &mut Group, now: Time) -> Option<NodeId> {
-    let Group { node, peers, maintenance, .. } = group;
+    let Group { node, peers, plans, .. } = group;
     if all_are_reachable(node) || node.is_changing_members() {
         return None;
     }
 
     // The `notifier` has reported that voter's campaign, so it is the first choice. There is none
     // without such a report, or before the wait between these transfers is over.
-    let notifier = maintenance.take_rotation(now, node)?;
+    let notifier = plans.maintenance.take_rotation(now, node)?;
     let mut choices = std::iter::once(&notifier).chain(voters_in_rotation(node));
     choices.find(|name| peers.can_lead(node, name)).cloned()
 }

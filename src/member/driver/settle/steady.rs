@@ -90,13 +90,13 @@ impl Policies {
     /// Returns the values that short steps rely on, or `None` if the group cannot be steady. Call
     /// right after a full step.
     fn steady_state(&self, group: &Group, now: Time) -> Option<Steady> {
-        if !group.is_at_rest() || group.diagnosis.may_change_readiness() {
+        if !group.is_at_rest() || group.monitors.diagnosis.may_change_readiness() {
             return None;
         }
 
         let policy_deadline = self.deadline(group, now);
         Some(Steady {
-            until: policy_deadline.min(group.diagnosis.jobs_due_at()),
+            until: policy_deadline.min(group.monitors.diagnosis.jobs_due_at()),
             policy_deadline,
             willingness: group.node.willingness(),
             round_trip_max: group.node.timing().round_trip_max,
@@ -129,7 +129,8 @@ impl GroupMut<'_> {
     /// has changed, or the loop is over a heartbeat late. No event or command announces these, so
     /// they are polled and recorded here.
     fn needs_diagnosis(&mut self, now: Time) -> bool {
-        let Group { index, node, peers, diagnosis, .. } = &mut *self.group;
+        let Group { index, node, peers, monitors, .. } = &mut *self.group;
+        let diagnosis = &mut monitors.diagnosis;
         let lag = now.since(self.io.deadlines.get(*index));
         diagnosis.reports.record_lag(lag);
         diagnosis.record_certificates(&self.io.gauges);
@@ -141,14 +142,18 @@ impl GroupMut<'_> {
     /// Checks that the parts of a full step that were skipped would have changed nothing.
     fn debug_assert_steady(&self, now: Time) {
         let group = &*self.group;
-        let Group { node, advertisement, diagnosis, .. } = group;
+        let Group { node, monitors, plans, .. } = group;
         debug_assert!(
-            view::is_current(&group.published().view.borrow(), node, advertisement.of_leader(node)),
+            view::is_current(
+                &group.published.view.borrow(),
+                node,
+                plans.advertisement.of_leader(node)
+            ),
             "the view changed without an event"
         );
-        debug_assert_eq!(group.committed(), node.committed().map(|record| record.id));
-        debug_assert_eq!(group.published_members, node.hard_state().last());
-        debug_assert!(group.is_at_rest() && !diagnosis.is_due(now));
+        debug_assert_eq!(group.published.committed, node.committed().map(|record| record.id));
+        debug_assert_eq!(group.published.in_inbox, node.hard_state().last());
+        debug_assert!(group.is_at_rest() && !monitors.diagnosis.is_due(now));
     }
 }
 

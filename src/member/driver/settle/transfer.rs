@@ -11,15 +11,16 @@ pub(super) struct RequestedTransfer;
 
 impl Policy for RequestedTransfer {
     fn next_input(&mut self, group: &mut GroupMut<'_>, now: Time) -> Option<Input> {
-        if group.awaits_reply(now, group.group.maintenance.requested.as_ref()?) {
+        if group.awaits_reply(now, group.group.plans.maintenance.requested.as_ref()?) {
             return None;
         }
 
-        let requested = group.group.maintenance.requested.take()?;
+        let requested = group.group.plans.maintenance.requested.take()?;
         group.decide_transfer(requested.transfer, Some(requested.asked_after))
     }
 
     fn due_at(&self, group: &Group, _: Time) -> Time {
-        group.maintenance.requested.as_ref().map_or(Time::NEVER, |requested| requested.deadline)
+        let requested = group.plans.maintenance.requested.as_ref();
+        requested.map_or(Time::NEVER, |requested| requested.deadline)
     }
 }

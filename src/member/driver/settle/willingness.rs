@@ -10,10 +10,15 @@ pub(super) struct Willingness;
 
 impl Policy for Willingness {
     fn next_input(&mut self, group: &mut GroupMut<'_>, now: Time) -> Option<Input> {
-        group.group.willingness_input(now)
+        let Group { node, work, plans, .. } = &mut *group.group;
+        let tracker = &mut plans.willingness;
+        tracker.has_failed = work.lifecycle.has_failed_recently();
+        tracker.has_given_up = work.lifecycle.application.has_given_up;
+        tracker.is_runtime_blocked = work.is_runtime_unfit();
+        tracker.next_input(now, work.is_wanted(), node.timing().heartbeat)
     }
 
     fn due_at(&self, group: &Group, _: Time) -> Time {
-        group.willingness.due()
+        group.plans.willingness.due()
     }
 }

@@ -13,7 +13,7 @@ pub(super) struct WorkStart;
 
 impl Policy for WorkStart {
     fn next_input(&mut self, group: &mut GroupMut<'_>, now: Time) -> Option<Input> {
-        let Group { node, work, willingness, .. } = &mut *group.group;
+        let Group { node, work, plans, .. } = &mut *group.group;
         if work.can_start(now, node) {
             return Some(Input::WorkStarted);
         }
@@ -23,7 +23,7 @@ impl Policy for WorkStart {
 
         // The core was told that work had started when the guard was made, so undo that.
         if work.end_unclaimed() {
-            willingness.decline(now);
+            plans.willingness.decline(now);
             return Some(Input::WorkEnded);
         }
         None

@@ -35,7 +35,7 @@ impl GroupMut<'_> {
         match command {
             Command::Lead { when, caller } => self.lead(when, caller),
             Command::Verify { term, on_handover, caller } => {
-                self.verify(term, on_handover, caller)?
+                self.verify(term, on_handover, caller)?;
             }
             Command::Proclaim { value, caller } => self.proclaim(value, caller)?,
             #[cfg(feature = "jobs")]
@@ -48,14 +48,14 @@ impl GroupMut<'_> {
             Command::Campaign { context } => self.campaign(context)?,
             Command::Shutdown(reason) => self.shut_down(reason)?,
             Command::Work(message) => self.receive_from_work(now, message)?,
-            Command::SetFit { fit, why } => self.group.set_fit(fit, why),
+            Command::SetFit { fit, why } => self.group.plans.willingness.set_fit(fit, why),
             #[cfg(feature = "jobs")]
-            Command::SetCheckFailure(why) => self.group.set_check_failure(why),
+            Command::SetCheckFailure(why) => self.group.plans.willingness.check_failure = why,
             Command::SetDrained(change) => self.io.writer.write_drained(change),
             Command::DrainProvisionally => self.drain_provisionally(),
             Command::AskToJoin => self.ask_to_join(),
             Command::Applicants { mut caller } => {
-                caller.answer(self.group.applicants.newest(now, &self.group.node));
+                caller.answer(self.group.plans.applicants.newest(now, &self.group.node));
             }
             Command::CollectiveState { mut caller } => caller.answer(self.collective_state()),
             Command::GroupReport { mut caller } => caller.answer(self.group_report()),
@@ -71,9 +71,9 @@ impl GroupMut<'_> {
     /// Sets the status text. With `of_work`, it lasts only as long as the work of that term.
     pub(super) fn set_status(&mut self, status: Option<Arc<str>>, of_work: Option<SessionId>) {
         match of_work {
-            None => self.group.members.set_status(status),
+            None => self.group.monitors.members.set_status(status),
             Some(session) if self.group.work.runs_in(session.term) => {
-                self.group.members.set_work_status(session, status);
+                self.group.monitors.members.set_work_status(session, status);
             }
             // That work has ended.
             Some(_) => {}
@@ -195,7 +195,7 @@ impl GroupMut<'_> {
     }
 
     fn campaign(&mut self, context: TraceContext) -> Result<(), HasLeft> {
-        if !self.group.node.can_campaign() || self.group.maintenance.standby().is_some() {
+        if !self.group.node.can_campaign() || self.group.plans.maintenance.standby().is_some() {
             return Ok(());
         }
         self.push_command(UserCommandKind::Campaign, context);
@@ -208,10 +208,19 @@ impl GroupMut<'_> {
         self.decide_transfer_now()?;
 
         let now = self.io.clock.now();
-        self.group.begin_shutdown(now, self.io.note_stop_request(now));
-        let waits = self.group.shutdown_must_wait(now);
+        let limit = self.group.options.drain_limit;
+        self.group.shutdown.begin(now, &self.group.node, limit);
+
+        // A follower stays while the leader's work needs its lease grants (`raft/node/linger.rs`).
+        let signalled_ago = now.since(self.io.note_stop_request(now));
+        self.group.control(now, Control::Linger { signalled_ago, limit });
+
         self.io.note_leaving(self.group.index);
-        if waits { Ok(()) } else { self.step(Input::Shutdown) }
+        if self.group.shutdown.deferred_until.is_some() {
+            Ok(())
+        } else {
+            self.step(Input::Shutdown)
+        }
     }
 
     /// Tells the observers of a user's command, with the trace context of its caller.

@@ -63,12 +63,12 @@ impl GroupMut<'_> {
 
     /// Tells a core without a record whether it may bootstrap.
     pub(super) fn update_consent(&mut self, now: Time) {
-        let Group { node, diagnosis, .. } = &mut *self.group;
+        let Group { node, monitors, .. } = &mut *self.group;
         if node.hard_state().record.is_none() {
             let has_unheard_caller = self.io.inbox.admission().has_unheard_caller();
             self.io.bootstrap.extend_listening(now, has_unheard_caller);
 
-            let holders = diagnosis.record_holders();
+            let holders = monitors.diagnosis.record_holders();
             let consent = self.io.bootstrap.consent(now, node, holders, &self.io.addresses);
             self.group.node.set_consent(now, consent);
         }
@@ -77,14 +77,14 @@ impl GroupMut<'_> {
     /// Updates what the core's replies tell of this member.
     fn update_report(&mut self, now: Time) {
         let group = &mut *self.group;
-        let avoids =
-            group.diagnosis.has_slow_disk(&group.node) || group.commits.has_resigned_recently(now);
+        let avoids = group.monitors.diagnosis.has_slow_disk(&group.node)
+            || group.plans.commits.has_resigned_recently(now);
         group.switch(now, |sent| &mut sent.avoids_succession, avoids, Control::AvoidSuccession);
 
-        if let Some(status) = group.members.take_new_status() {
+        if let Some(status) = group.monitors.members.take_new_status() {
             group.control_before_step(now, Control::Status(status));
         }
-        if let Some(health) = group.members.take_new_health() {
+        if let Some(health) = group.monitors.members.take_new_health() {
             group.node.set_health(health);
         }
     }

@@ -17,7 +17,7 @@ impl GroupMut<'_> {
             });
         }
 
-        if self.group.shutdown_deadline <= now {
+        if self.group.shutdown.deadline <= now {
             let group = self.group.id.clone();
             self.io.observers.log(move || {
                 tracing::error!(target: "hustings::election", %group, "the work did not end in time: shutting down anyway");
@@ -26,9 +26,9 @@ impl GroupMut<'_> {
         }
 
         // A deadline that is served much too late shows that this process was paused.
-        // `notice_pause` tells the core.
+        // `Pause::notice` tells the core.
         let deadline = self.io.deadlines.get(self.group.index);
-        if self.group.notice_pause(now, deadline, &mut self.io.out) {
+        if self.group.pause.notice(now, deadline, &mut self.group.node, &mut self.io.out) {
             self.io.has_paused = true;
             self.process_output(now)?;
         }
@@ -56,8 +56,7 @@ impl GroupMut<'_> {
     /// Sets the time at which the loop next serves this group.
     pub(in crate::member::driver) fn schedule(&mut self, now: Time, deadline: Time) {
         let GroupMut { group, io } = self;
-        // Once the group has caught up, the next late deadline is a new pause.
-        group.pause_reported &= deadline <= now;
+        group.pause.record_deadline(now, deadline);
 
         // The first step after a pause serves the missed deadline, so record the lag here.
         let before = io.deadlines.get(group.index);

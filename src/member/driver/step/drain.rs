@@ -12,7 +12,7 @@ impl GroupMut<'_> {
     /// Begins or prolongs a provisional drain. The other members see it as a drain, so neither their
     /// balancing nor their failback brings this group back.
     pub(super) fn drain_provisionally(&mut self) {
-        let is_new = self.group.maintenance.drained_until.is_none();
+        let is_new = self.group.plans.maintenance.drained_until.is_none();
         self.group.set_drained_until(Some(self.io.clock.now() + REQUEST_LIFETIME));
         if is_new {
             self.note_standby();
@@ -21,7 +21,7 @@ impl GroupMut<'_> {
 
     /// Call when a drain has begun or ended. A drained leader may then try a transfer at once.
     pub(in crate::member::driver) fn note_standby(&mut self) {
-        self.group.maintenance.handed_over = None;
+        self.group.plans.maintenance.handed_over = None;
         self.io.observers.push_status(self.io.clock.now(), &mut self.group.observed());
     }
 }

@@ -33,7 +33,7 @@ impl GroupMut<'_> {
         };
 
         // The requests that announce the end of this leadership carry the note.
-        self.group.handover = Some((term, HandoverNote { reason, has_stalled }));
+        self.group.plans.handover = Some((term, HandoverNote { reason, has_stalled }));
     }
 
     /// Logs the reasons that the core's own lines do not show.
@@ -74,10 +74,10 @@ impl GroupMut<'_> {
             && peer.is_none_or(|peer| *peer == sender.node)
         {
             // A successor passes the reason on with its vote requests.
-            self.group.handover = Some((term, note));
+            self.group.plans.handover = Some((term, note));
 
             let HandoverNote { reason, has_stalled } = note;
-            self.group.maintenance.record_handover(reason);
+            self.group.plans.maintenance.record_handover(reason);
             if reason == HandoverReason::Failure {
                 self.group.peers.record_failed_work(self.io.clock.now(), leader);
             }
@@ -92,7 +92,7 @@ impl GroupMut<'_> {
 
     /// Reports why the member stops, unless it has begun to for another reason.
     pub(super) fn report_stop(&mut self, reason: StopReason) {
-        if !self.group.is_leaving {
+        if !self.group.shutdown.has_begun {
             self.report(reason.into_report());
         }
     }

@@ -38,7 +38,7 @@ impl GroupMut<'_> {
     /// On a follower: checks the connections to the other followers that are in doubt, and updates
     /// its report to the leader. Runs with each reply to a heartbeat, and acts once a second.
     pub(super) fn review_links(&mut self, now: Time) {
-        if !self.group.members.take_link_review(now) {
+        if !self.group.monitors.members.take_link_review(now) {
             return;
         }
         let node = &self.group.node;
@@ -57,7 +57,8 @@ impl GroupMut<'_> {
             self.probe(&peer);
         }
 
-        let Group { node, peers, members, .. } = &mut *self.group;
+        let Group { node, peers, monitors, .. } = &mut *self.group;
+        let members = &mut monitors.members;
         members.set_unreached(links::unreached(now, node, peers, &self.io.connections));
         members.review_quarantine(now, node);
     }

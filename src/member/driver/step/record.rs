@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::GroupMut;
 use crate::member::driver::calls::wall_time;
-use crate::member::driver::group::Group;
+use crate::member::driver::group::{Group, Monitors, Plans};
 use crate::member::driver::monitor::diagnosis::report;
 use crate::member::driver::monitor::heartbeats::{ClockReading, gap_min};
 use crate::member::driver::peers::is_member;
@@ -21,7 +21,8 @@ impl GroupMut<'_> {
     pub(super) fn record_input(&mut self, now: Time, input: &Input) {
         self.announce_if_late(now, input);
 
-        let Group { node, peers, heartbeats, diagnosis, .. } = &mut *self.group;
+        let Group { node, peers, monitors, .. } = &mut *self.group;
+        let Monitors { heartbeats, diagnosis, .. } = monitors;
         let clock = heartbeats.record_input(now, &self.io.clock, node, input);
         peers.record_sender(now, node, input);
         diagnosis.record_input(now, node, input);
@@ -50,7 +51,8 @@ impl GroupMut<'_> {
             _ => {}
         }
 
-        let Group { node, applicants, maintenance, work, pace, .. } = &mut *self.group;
+        let Group { node, work, plans, .. } = &mut *self.group;
+        let Plans { applicants, maintenance, pace, .. } = plans;
         applicants.record_input(now, node, input);
         maintenance.record_input(node, input);
         work.lifecycle.short_terms.record_input(node, input);
@@ -79,22 +81,23 @@ impl GroupMut<'_> {
 
     /// `clock` compares the sender's wall clock with this node's, if the reply allowed that.
     fn record_reply(&mut self, now: Time, reply: &Reply, clock: Option<ClockReading>) {
-        let Group { node, peers, heartbeats, .. } = &mut *self.group;
+        let Group { node, peers, monitors, .. } = &mut *self.group;
         let offset = clock.map(|clock| clock.offset);
         // A gap is a silence of the follower that lasted longer than `gap_min`.
         let gap = peers.record_append_reply(now, reply, offset, gap_min(node));
-        heartbeats.record_gap(gap);
+        monitors.heartbeats.record_gap(gap);
 
         // The refusal of a request from before this node joined would look like another cluster's.
         if !node.is_outdated_refusal(reply) {
             self.record_reply_outcome(now, reply);
         }
 
-        let Group { node, peers, diagnosis, maintenance, advertisement, .. } = &mut *self.group;
+        let Group { node, peers, monitors, plans, .. } = &mut *self.group;
+        let Plans { maintenance, advertisement, .. } = plans;
         if let Some(clock) = clock
             && clock.is_significant()
         {
-            diagnosis.record_clock(now, &reply.from.node, clock.offset);
+            monitors.diagnosis.record_clock(now, &reply.from.node, clock.offset);
         }
         // Failback needs to know for how long the peer has answered without a break: its streak.
         if maintenance.has_failback() {
@@ -105,7 +108,8 @@ impl GroupMut<'_> {
 
     /// Stores in the peer table what the reply shows of its sender, such as a refusal.
     fn record_reply_outcome(&mut self, now: Time, reply: &Reply) {
-        let Group { node, peers, diagnosis, .. } = &mut *self.group;
+        let Group { node, peers, monitors, .. } = &mut *self.group;
+        let diagnosis = &mut monitors.diagnosis;
         let Some(cause) = diagnosis.check_reply(now, node, reply) else { return };
         if matches!(cause, PeerCause::Answers | PeerCause::Refuses(_)) {
             peers.record_round_trip(now, reply);
@@ -123,7 +127,9 @@ impl GroupMut<'_> {
 
     /// Call after the step, before its messages are sent.
     pub(in crate::member::driver) fn record_output(&mut self, now: Time, out: &Output) {
-        let Group { node, peers, heartbeats, diagnosis, pace, stalls, .. } = &mut *self.group;
+        let Group { node, peers, monitors, plans, .. } = &mut *self.group;
+        let Monitors { heartbeats, diagnosis, stalls, .. } = monitors;
+        let pace = &mut plans.pace;
         peers.record_appends(&out.requests);
         peers.sync_followers(now, node, out, heartbeats.gauges());
 
@@ -154,9 +160,12 @@ impl GroupMut<'_> {
             self.io.observers.log(warn);
         }
 
-        let Group { node, commits, diagnosis, .. } = &mut *self.group;
+        let Group { node, monitors, plans, .. } = &mut *self.group;
+        let commits = &mut plans.commits;
         commits.record_step(now, node);
-        diagnosis.record_unreplicated(commits.overdue(now, node), commits.is_stalled(now, node));
+        monitors
+            .diagnosis
+            .record_unreplicated(commits.overdue(now, node), commits.is_stalled(now, node));
     }
 
     /// Publishes readiness, conditions and reports, and sends the probes that are due.
@@ -170,20 +179,20 @@ impl GroupMut<'_> {
         self.record_lag(now);
         self.push_reports(now, updates);
 
-        let Group { node, peers, diagnosis, .. } = &mut *self.group;
-        for name in diagnosis.probes(now, node, peers) {
+        let Group { node, peers, monitors, .. } = &mut *self.group;
+        for name in monitors.diagnosis.probes(now, node, peers) {
             self.probe(&name);
         }
     }
 
     fn publish_readiness(&mut self, now: Time) {
         let GroupMut { group, io } = self;
-        group.diagnosis.is_stale |= group.peers.take_contact_changed();
-        if group.diagnosis.may_change_readiness() {
-            let reason = group.diagnosis.unready(now, &group.node, &group.peers);
+        group.monitors.diagnosis.is_stale |= group.peers.take_contact_changed();
+        if group.monitors.diagnosis.may_change_readiness() {
+            let reason = group.monitors.diagnosis.unready(now, &group.node, &group.peers);
             // A new group that other members do not run yet is left out of the member's readiness.
             // It would otherwise block the rolling update that adds it.
-            io.inbox.condition().waive(group.index, group.diagnosis.awaits_rollout());
+            io.inbox.condition().waive(group.index, group.monitors.diagnosis.awaits_rollout());
             io.inbox.condition().set_unready(group.index, reason);
         }
     }
@@ -192,7 +201,8 @@ impl GroupMut<'_> {
     fn update_conditions(&mut self, now: Time) -> Vec<ConditionNews> {
         let GroupMut { group, io } = self;
         let idle_reason = group.idle_reason();
-        let Group { node, peers, diagnosis, work, members, .. } = &mut **group;
+        let Group { node, peers, work, monitors, .. } = &mut **group;
+        let Monitors { diagnosis, members, .. } = monitors;
         let running_work = &work.link.running_work;
 
         diagnosis.record_failing(work.lifecycle.failing());
@@ -210,9 +220,9 @@ impl GroupMut<'_> {
 
     /// Records how late the loop is for this group's deadline. More than a heartbeat is a stall.
     fn record_lag(&mut self, now: Time) {
-        let Group { index, node, peers, diagnosis, .. } = &mut *self.group;
+        let Group { index, node, peers, monitors, .. } = &mut *self.group;
         let lag = now.since(self.io.deadlines.get(*index));
-        diagnosis.reports.record_lag(lag);
+        monitors.diagnosis.reports.record_lag(lag);
         self.io.backlog.record_lag(now, lag, node.timing());
         if lag > node.timing().heartbeat {
             peers.record_stall(now);
@@ -222,7 +232,8 @@ impl GroupMut<'_> {
     /// Tells the observers of changed peers and conditions, and of this member's state if due.
     fn push_reports(&mut self, now: Time, updates: Vec<ConditionNews>) {
         let GroupMut { group, io } = self;
-        let Group { index, node, peers, diagnosis, work, .. } = &mut **group;
+        let Group { index, node, peers, work, monitors, .. } = &mut **group;
+        let diagnosis = &mut monitors.diagnosis;
 
         if !updates.is_empty() || peers.needs_review() || now >= diagnosis.reports.alive_at() {
             let of_peers = peers.review(now, node);
@@ -255,7 +266,7 @@ impl GroupMut<'_> {
     ) {
         let now = self.io.clock.now();
         if reply.to == self.group.node.identity().instance() {
-            self.group.diagnosis.record_probe_reply(&self.group.node, reply);
+            self.group.monitors.diagnosis.record_probe_reply(&self.group.node, reply);
             // A peer withholds its cluster hash from a node that asked without a record.
             if reply.from.cluster_hash != ClusterHash::WITHHELD {
                 if asked_standing {
@@ -279,7 +290,7 @@ impl GroupMut<'_> {
     /// Records a *stray* reply: `who` answered a request that was meant for `asked`.
     pub(in crate::member::driver) fn receive_stray(&mut self, asked: &NodeId, who: &Identity) {
         let now = self.io.clock.now();
-        let Group { node, peers, diagnosis, .. } = &mut *self.group;
+        let Group { node, peers, monitors, .. } = &mut *self.group;
 
         // The address of a non-member may have been reassigned.
         let is_wanted = is_member(node, asked) || node.changing_member() == Some(asked);
@@ -287,7 +298,7 @@ impl GroupMut<'_> {
             && (is_wanted || cause == PeerCause::OtherBootstrap)
         {
             peers.record_stray(now, asked, cause.clone());
-            diagnosis.record_stray(now, asked, cause);
+            monitors.diagnosis.record_stray(now, asked, cause);
         }
     }
 }

@@ -19,7 +19,11 @@ impl GroupMut<'_> {
             }
 
             let ticket = self.group.work.describe_suspicion();
-            return self.group.diagnosis.record_stuck(ticket.map(|it| (Severity::Ticket, it)));
+            return self
+                .group
+                .monitors
+                .diagnosis
+                .record_stuck(ticket.map(|it| (Severity::Ticket, it)));
         };
 
         // Only `hustings run` can end the work of a socket's client.
@@ -32,7 +36,7 @@ impl GroupMut<'_> {
 
             detail += &work.describe_turn(&turn, self.io.gauges.has_custom_transport());
         }
-        self.group.diagnosis.record_stuck(Some((Severity::Page, detail)));
+        self.group.monitors.diagnosis.record_stuck(Some((Severity::Page, detail)));
     }
 
     /// Decides on the answers so far, and asks the other voters for their state if that is due.

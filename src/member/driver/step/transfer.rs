@@ -23,7 +23,7 @@ use crate::raft::types::{NodeId, Time};
 impl GroupMut<'_> {
     /// Asks the members for fresh reports, or decides at once if those could change nothing.
     pub(super) fn transfer(&mut self, mut transfer: Transfer) -> Result<(), HasLeft> {
-        if self.group.maintenance.requested.is_some() {
+        if self.group.plans.maintenance.requested.is_some() {
             transfer.caller.answer(Err(TransferError::InProgress));
             return Ok(());
         }
@@ -37,14 +37,14 @@ impl GroupMut<'_> {
         let asked_after = self.group.peers.newest_request();
         let deadline =
             self.io.clock.now() + self.group.node.slowest_timing().election_timeout_min / 2;
-        self.group.maintenance.requested =
+        self.group.plans.maintenance.requested =
             Some(Box::new(RequestedTransfer { transfer, asked_after, deadline }));
         self.step(Input::Heartbeat)
     }
 
     /// Decides the requested transfer by the last reports, because the leadership is about to end.
     pub(super) fn decide_transfer_now(&mut self) -> Result<(), HasLeft> {
-        match self.group.maintenance.requested.take() {
+        match self.group.plans.maintenance.requested.take() {
             Some(requested) => self.transfer_at_once(requested.transfer),
             None => Ok(()),
         }
@@ -109,7 +109,7 @@ impl GroupMut<'_> {
             return None;
         }
 
-        self.group.maintenance.record_handover(reason);
+        self.group.plans.maintenance.record_handover(reason);
         // Tell the observers of the user's command. The balancer's moves are not such commands.
         if reason != HandoverReason::Balance {
             self.push_command(UserCommandKind::Transfer, context);
@@ -187,12 +187,12 @@ impl GroupMut<'_> {
             peers: self.group.peers.histories(self.io.clock.now()),
             priority: self.group.node.config().priority,
             offset_max: spread::offset_max(&self.group.node),
-            was_moved_by_user: self.group.maintenance.was_moved_by_user,
+            was_moved_by_user: self.group.plans.maintenance.was_moved_by_user,
         }
     }
 
     pub(super) fn member_states(&self) -> CollectiveState {
-        self.group.members.state(self.io.clock.now(), &self.group.node, &self.group.peers)
+        self.group.monitors.members.state(self.io.clock.now(), &self.group.node, &self.group.peers)
     }
 
     fn log_refusal(&mut self, state: &CollectiveState, to: Option<&NodeId>) {

@@ -50,7 +50,7 @@ impl GroupMut<'_> {
         if run.is_last {
             self.back_off_if_short(&run);
         } else {
-            self.group.members.end_work_status(run.session);
+            self.group.monitors.members.end_work_status(run.session);
             self.io.observers.push_status(self.io.clock.now(), &mut self.group.observed());
         }
 
@@ -99,8 +99,8 @@ impl GroupMut<'_> {
         // Leadership is wanted if work runs or a call waits. A member on standby runs no work, so
         // an absent application is no fault there.
         let is_wanted = self.group.work.is_wanted();
-        let is_on_standby = self.group.maintenance.standby().is_some();
-        let fails_check = self.group.fails_check();
+        let is_on_standby = self.group.plans.maintenance.standby().is_some();
+        let fails_check = self.group.plans.willingness.check_failure.is_some();
         let Some(verdict) =
             self.group.work.lifecycle.judge_application(now, is_wanted, is_on_standby, fails_check)
         else {
@@ -109,10 +109,10 @@ impl GroupMut<'_> {
         self.io.inbox.condition().set_work_unready(self.group.index, verdict.unready);
 
         if self.group.work.lifecycle.application.has_clients() {
-            self.group.members.set_fault(verdict.reported_fault());
+            self.group.monitors.members.set_fault(verdict.reported_fault());
             self.io.observers.push_status(now, &mut self.group.observed());
         }
-        self.group.diagnosis.record_application(verdict.fault);
+        self.group.monitors.diagnosis.record_application(verdict.fault);
     }
 
     fn back_off_if_short(&mut self, run: &EndedRun) {
@@ -148,7 +148,7 @@ impl GroupMut<'_> {
         let Some(outcome) = self.group.work.end_work(term) else { return Ok(()) };
 
         let now = self.io.clock.now();
-        self.group.members.clear_work_status();
+        self.group.monitors.members.clear_work_status();
         self.io.observers.push_status(now, &mut self.group.observed());
 
         match outcome {
