@@ -7,7 +7,7 @@ use crate::member::driver::peers::{is_member, members};
 use crate::member::work::supervisor::stuck::Turn;
 use crate::net::transport::StuckProbes;
 use crate::observe::conditions::Severity;
-use crate::raft::message::{Ability, Reply, ReplyBody, Request, Standing};
+use crate::raft::message::{Reply, ReplyBody, Request, Standing};
 use crate::raft::node::Control;
 use crate::raft::types::{NodeId, Time};
 
@@ -73,14 +73,9 @@ impl GroupMut<'_> {
 
     /// Records the reply to this member's question for another's standing.
     pub(super) fn record_answer(&mut self, now: Time, reply: &Reply) {
-        // With another body, the member has stopped, or does not accept this one.
-        let ReplyBody::Vote { .. } = &reply.body else { return };
-
-        // A member that does not tell is taken as able to work only if it leads.
-        let leads = self.group.node.leader() == Some(&reply.from.node);
-        let work = if leads { Ability::Able } else { Ability::Barred };
-        let assumed = Standing { is_ready: !reply.from.amnesiac, work };
-        let standing = reply.standing.as_deref().copied().unwrap_or(assumed);
-        self.group.work.record_standing(now, &reply.from.node, standing);
+        // A member that has stopped, or does not know this one, tells nothing and counts as down.
+        if let (ReplyBody::Vote { .. }, Some(standing)) = (&reply.body, &reply.standing) {
+            self.group.work.record_standing(now, &reply.from.node, **standing);
+        }
     }
 }
