@@ -1,5 +1,5 @@
 //! Measures the CPU time of admitting one request and dropping its guard, on 1 and on 8 threads.
-//! Beside it stands `Elector::leadership`, which counts no request.
+//! Beside it stand `Elector::leadership`, which counts no request, and `Leadership::is_valid`.
 //!
 //! `cargo bench -p hustings-benches --bench admit`
 
@@ -30,12 +30,16 @@ async fn main() -> Result<(), BoxError> {
         tokio::task::yield_now().await;
     }
 
-    println!("| threads | `admit`, p50 of {ROUNDS} | `leadership` | ratio |\n|---|---|---|---|");
+    let lead = elector.leadership().ok_or("the member does not lead")?;
+
+    println!("| threads | `admit`, p50 of {ROUNDS} | `leadership` | ratio | `is_valid` |");
+    println!("|---|---|---|---|---|");
     for threads in [1, 8] {
         let admitted = cpu_time(threads, admit);
         let plain = cpu_time(threads, || black_box(elector.leadership()).is_some());
+        let valid = cpu_time(threads, || black_box(lead.is_valid()));
         println!(
-            "| {threads} | {admitted:?} | {plain:?} | {:.2} |",
+            "| {threads} | {admitted:?} | {plain:?} | {:.2} | {valid:?} |",
             admitted.div_duration_f64(plain)
         );
     }
