@@ -18,7 +18,7 @@ pub mod explain;
 pub(crate) mod leader_log;
 pub(crate) mod log;
 pub(crate) mod repeats;
-pub(crate) mod reservation;
+mod reservation;
 pub(crate) mod sample;
 
 #[doc(no_inline)]
@@ -27,7 +27,7 @@ pub(crate) use announcements::{ElectionTrace, LateRequest, RoutineEvents, Unlist
 pub(crate) use collective::Connection;
 pub use collective::{CollectiveState, DiskState, MemberState};
 pub(crate) use command::{UserCommand, UserCommandKind};
-pub(crate) use reservation::{Reservation, Reserver};
+pub use reservation::{Reservation, Reserver};
 pub use sample::ClockOffset;
 pub(crate) use sample::{HeartbeatSample, SampleKind};
 
@@ -51,8 +51,8 @@ pub trait Observer: Send + 'static {
     /// notice, because those also record the ones that are hidden here.
     fn notice(&mut self, _notice: &Notice) {}
 
-    /// Exports what a kill would lose with the open spans. Returns when to call it again.
-    #[doc(hidden)]
+    /// Exports what a kill would lose with the open spans. Returns when to call it again. An
+    /// observer that wraps `Spans` must pass this call on, and others need not implement it.
     fn export_open_spans(&mut self, _now: Time) -> Time {
         Time::NEVER
     }
@@ -119,13 +119,15 @@ pub trait Propagator: Send + 'static {
         true
     }
 
-    /// Returns the source of ids for elections. Called once, before the first event.
-    #[doc(hidden)]
+    /// Returns the source of ids for elections, with which vote requests need not wait for the
+    /// observers. Called once, before the first event.
+    ///
+    /// A propagator that wraps `Spans` passes on both this call and
+    /// [`set_reservation`](Propagator::set_reservation). Others need implement neither.
     fn reserver(&mut self) -> Option<Arc<dyn Reserver>> {
         None
     }
 
     /// Receives the ids of the group's election, before the event from which they apply.
-    #[doc(hidden)]
     fn set_reservation(&mut self, _group: &GroupId, _ids: Option<Reservation>) {}
 }

@@ -204,8 +204,7 @@ pub struct WorkStatus {
     /// time. `None` if none has reported any.
     #[serde(default)]
     pub progress_ago_ms: Option<u64>,
-    /// Whether a timeout limits the work's time without progress. Only for `hustings trial`.
-    #[doc(hidden)]
+    /// Whether a timeout limits the work's time without progress. Absent in JSON if none does.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub must_progress: bool,
     /// The command of `hustings run --standby`. Absent in JSON if there is none.

@@ -80,8 +80,7 @@ pub enum WorkFailure {
     Signal(i32),
     /// The work showed no progress within the `work_timeout`, and was stopped.
     Stalled,
-    /// Only in `hustings run`: the process of a socket's holder ended without a release.
-    #[doc(hidden)]
+    /// The process that held the lease on the socket of `hustings run` ended without a release.
     HolderDied,
 }
 

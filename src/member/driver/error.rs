@@ -311,8 +311,8 @@ pub enum TransferError {
         "the successor is drained, a witness, idle or unfit, or its work has failed recently: choose another member, or see the leader's log for the cause and its remedy"
     )]
     RunsNoWork,
-    /// Only for an admin command that waits for the runs. Nothing was changed.
-    #[doc(hidden)]
+    /// A job's run is in progress. Only a transfer by an admin command, such as `hustings transfer`,
+    /// waits for the runs and can end this way. Nothing was changed.
     #[error("a run is in progress")]
     RunInProgress,
 }

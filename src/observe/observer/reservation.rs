@@ -5,7 +5,8 @@ use crate::raft::event::Event;
 use crate::raft::message::RequestId;
 use crate::raft::types::TraceContext;
 
-/// The part of a propagator that the driver's loop calls. It never waits for the observers.
+/// The part of a [`Propagator`](super::Propagator) that the member's event loop calls. It never
+/// waits for the observers. `Spans` supplies the only implementation.
 pub trait Reserver: Send + Sync {
     /// Returns ids for the election that has `started`, if the tracer provider accepts them.
     fn reserve(&self, started: &Event) -> Option<Reservation>;

@@ -96,8 +96,7 @@ pub struct OwnJobStatus {
     pub error: Option<String>,
     /// The milliseconds since the running attempt last reported progress.
     pub progress_ago_ms: Option<u64>,
-    /// Whether a timeout limits the attempt's time without progress. Only for `hustings trial`.
-    #[doc(hidden)]
+    /// Whether a timeout limits the attempt's time without progress. Absent in JSON if none does.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub must_progress: bool,
 }
