@@ -124,8 +124,7 @@ pub struct Settings {
     pub journal_bytes_max: Option<u64>,
     /// One heartbeat round in this many is traced.
     pub heartbeats_per_trace: Option<u32>,
-    #[doc(hidden)]
-    pub run: RunSettings,
+    pub(crate) run: RunSettings,
     origins: Origins,
     has_default_journal: bool,
 }

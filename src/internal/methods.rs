@@ -1,6 +1,6 @@
 //! The private methods of public types that the tools call. Each is documented where it is defined.
 
-use super::{ApplicationEvent, StopReason, WorkEnd, WorkEvent};
+use super::{ApplicationEvent, RunSettings, StopReason, WorkEnd, WorkEvent};
 use crate::app::settings::{Settings, Source};
 use crate::member::elector::{Elector, ElectorBuilder, Leadership, WorkFailure};
 use crate::raft::node::Node;
@@ -106,6 +106,8 @@ impl NodeInternals for Node {
 }
 
 pub trait SettingsInternals: Sized {
+    fn run(&self) -> &RunSettings;
+    fn run_mut(&mut self) -> &mut RunSettings;
     fn source_of(&self, key: &str) -> Source;
     #[cfg(feature = "service")]
     fn record_failed_start(
@@ -115,6 +117,14 @@ pub trait SettingsInternals: Sized {
 }
 
 impl SettingsInternals for Settings {
+    fn run(&self) -> &RunSettings {
+        &self.run
+    }
+
+    fn run_mut(&mut self) -> &mut RunSettings {
+        &mut self.run
+    }
+
     fn source_of(&self, key: &str) -> Source {
         Settings::source_of(self, key)
     }

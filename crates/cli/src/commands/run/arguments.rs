@@ -47,15 +47,15 @@ pub(super) enum Restart {
 
 impl Arguments {
     pub(super) fn new(command: &[OsString], settings: &Settings) -> Arguments {
-        let restart = match settings.run.restart.as_deref() {
+        let restart = match settings.run().restart.as_deref() {
             Some("always") => Restart::Always,
-            None if settings.run.standby => Restart::UnlessComplete,
+            None if settings.run().standby => Restart::UnlessComplete,
             _ => Restart::OnFailure,
         };
         Arguments {
             command: command.to_vec(),
             restart,
-            standby: settings.run.standby,
+            standby: settings.run().standby,
             socket: socket_path(command, settings),
         }
     }
@@ -67,9 +67,9 @@ impl Arguments {
 
     /// Returns the job that `schedule` declares.
     pub(super) fn plan(&self, settings: &Settings) -> Result<Option<Plan>, String> {
-        let RunSettings { attempts, retry_for, .. } = settings.run;
-        let timeout = settings.run.timeout.filter(|limit| !limit.is_zero());
-        let Some(schedule) = &settings.run.schedule else {
+        let RunSettings { attempts, retry_for, .. } = *settings.run();
+        let timeout = settings.run().timeout.filter(|limit| !limit.is_zero());
+        let Some(schedule) = &settings.run().schedule else {
             let option = attempts.and(Some("attempts")).or(retry_for.and(Some("retry_for")));
             return match option.or(timeout.and(Some("timeout"))) {
                 Some(key) => Err(format!("{} needs --schedule", cite(settings, key))),
@@ -144,7 +144,7 @@ impl Arguments {
     /// Checks that the socket's settings describe either a standby command or a sidecar.
     fn check_clients(&self, settings: &Settings) -> Result<(), String> {
         if !self.has_clients() {
-            if settings.run.socket_mode.is_some() {
+            if settings.run().socket_mode.is_some() {
                 let mode = cite(settings, "socket_mode");
                 return Err(format!("{mode} needs --standby or --socket"));
             }
@@ -193,7 +193,7 @@ impl Arguments {
                  the drain_limit is always killed"
             );
         }
-        if settings.witness && settings.run.schedule.is_some() {
+        if settings.witness && settings.run().schedule.is_some() {
             warn!(target: LOG_TARGET, "{} has no effect on a witness", cite(settings, "schedule"));
         }
         if settings.witness && self.restart == Restart::Always {
@@ -218,7 +218,7 @@ impl Arguments {
 /// Returns the setting `socket`, or for a sidecar without it `HUSTINGS_SOCKET`. That variable is the
 /// client's, and may be inherited from an outer `hustings run`, so it overrides nothing.
 fn socket_path(command: &[OsString], settings: &Settings) -> Option<PathBuf> {
-    let configured = settings.run.socket.clone();
+    let configured = settings.run().socket.clone();
     if !command.is_empty() {
         return configured;
     }
@@ -266,9 +266,9 @@ fn cite(settings: &Settings, key: &str) -> String {
 
 /// Names the setting that makes this member serve a socket.
 fn cite_clients(settings: &Settings) -> String {
-    if settings.run.standby {
+    if settings.run().standby {
         cite(settings, "standby")
-    } else if settings.run.socket.is_some() {
+    } else if settings.run().socket.is_some() {
         cite(settings, "socket")
     } else {
         socket::ENV_VAR.to_owned()

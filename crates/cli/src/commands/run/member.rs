@@ -134,7 +134,7 @@ impl Parts {
 fn elector_settings(settings: &Settings, arguments: &Arguments) -> Settings {
     // The supervisor acts on these. The elector would warn that they have no effect.
     let mut adapted = settings.clone();
-    adapted.run = RunSettings::default();
+    *adapted.run_mut() = RunSettings::default();
     adapted.stop_signal = None;
     adapted.stop_target = None;
     adapted.kill_holder = None;
@@ -144,7 +144,7 @@ fn elector_settings(settings: &Settings, arguments: &Arguments) -> Settings {
         adapted.work_timeout = Some(socket::RENEWAL_TIMEOUT_DEFAULT);
     }
     // A scheduled run may use the whole drain limit, and only then gets its stop signal.
-    if settings.run.schedule.is_some() {
+    if settings.run().schedule.is_some() {
         let drain_limit = settings.drain_limit.unwrap_or(DRAIN_LIMIT);
         adapted.drain_limit = Some(drain_limit.saturating_add(RUN_CLEANUP));
     }
@@ -164,7 +164,7 @@ fn bind_socket(
     let temporary = supervisor.runtime_dir().map(|directory| directory.join("socket"));
     let path = arguments.socket.clone().or(temporary);
     let path = path.ok_or("--standby needs a writable TMPDIR, or a path in --socket")?;
-    Listener::bind(&path, settings.run.socket_mode).map(Some)
+    Listener::bind(&path, settings.run().socket_mode).map(Some)
 }
 
 fn exit_code(elector: &Elector, supervisor: &Supervisor, is_removed: bool) -> ExitCode {

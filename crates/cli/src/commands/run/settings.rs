@@ -8,6 +8,7 @@ use std::path::PathBuf;
 use clap::{ArgMatches, Args, Command, FromArgMatches};
 use hustings::Settings;
 use hustings::internal::Key;
+use hustings::internal::SettingsInternals;
 use hustings::settings::{SettingsError, Source};
 
 const DEFAULT_CLUSTER: &str = "demo";
@@ -52,7 +53,7 @@ impl Flags {
             settings.set(key.name, text, Source::Flag(key.flag()))?;
         }
         if let Some(path) = &self.socket {
-            settings.run.socket = Some(path.clone());
+            settings.run_mut().socket = Some(path.clone());
         }
 
         if settings.cluster.is_none() {

@@ -23,6 +23,7 @@ use std::time::Duration;
 
 use hustings::Settings;
 use hustings::elector::{DRAIN_LIMIT, Elector};
+use hustings::internal::SettingsInternals;
 use hustings::internal::{ApplicationEvent, ElectorInternals};
 use hustings::settings::TOLERATE_PAUSES;
 use rustix::process::geteuid;
@@ -105,7 +106,7 @@ struct Policy {
 /// Whether a client whose work hangs is killed. A standby command is this member's to restart, and
 /// a sidecar's client is not.
 pub(super) fn kills_holder(settings: &Settings) -> bool {
-    settings.kill_holder.unwrap_or(settings.run.standby)
+    settings.kill_holder.unwrap_or(settings.run().standby)
 }
 
 impl Listener {
