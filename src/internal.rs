@@ -20,6 +20,7 @@ pub use crate::member::work::news::{ApplicationEvent, WorkEnd, WorkEvent};
 pub use crate::member::work::running::Overrun;
 pub use crate::member::work::session::{own_time::OWN_TIME_DEFAULT, stuck::CANCEL_LIMIT};
 pub use crate::observe::gauges::Gauges;
+pub use crate::observe::observer::announcements::InternalNotice;
 pub use crate::observe::observer::command::{UserCommand, UserCommandKind};
 pub use crate::observe::observer::explain::recent::Recent;
 pub use crate::observe::observer::log::Log;

@@ -84,7 +84,7 @@ use std::time::Duration;
 use self::sink::{RotatingFile, Sink, WriterSink};
 use crate::host::debug::debug_in_one_line;
 use crate::host::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError, mpsc};
-use crate::observe::observer::{Notice, Observer, RoutineEvents};
+use crate::observe::observer::{InternalNotice, Notice, Observer, RoutineEvents};
 use crate::observe::reports::{MemberReport, Report};
 use crate::raft::event::Event;
 
@@ -290,8 +290,12 @@ impl Observer for Journal {
 
     fn notice(&mut self, notice: &Notice) {
         match notice {
-            Notice::Report(report) => self.push(|| Entry::Report(report.clone())),
-            Notice::Routine(events) => self.routine = Some(events.clone()),
+            Notice::Internal(InternalNotice::Report(report)) => {
+                self.push(|| Entry::Report(report.clone()));
+            }
+            Notice::Internal(InternalNotice::Routine(events)) => {
+                self.routine = Some(events.clone());
+            }
             _ => {}
         }
 

@@ -4,13 +4,11 @@
 use std::sync::Arc;
 
 use crate::observe::conditions::ConditionNews;
-use crate::observe::gauges::Gauges;
-use crate::observe::reports::MemberReport;
 use crate::raft::event::Event;
 use crate::raft::message::RequestId;
 use crate::raft::types::{GroupId, Time, TraceContext};
 
-mod announcements;
+pub(crate) mod announcements;
 mod collective;
 pub(crate) mod command;
 pub mod explain;
@@ -23,7 +21,9 @@ pub(crate) mod sample;
 
 #[doc(no_inline)]
 pub use crate::raft::message::{HandoverReason, STATUS_LEN_MAX};
-pub(crate) use announcements::{ElectionTrace, LateRequest, RoutineEvents, UnlistedAddresses};
+pub(crate) use announcements::{
+    ElectionTrace, InternalNotice, LateRequest, RoutineEvents, UnlistedAddresses,
+};
 pub(crate) use collective::Connection;
 pub use collective::{CollectiveState, DiskState, MemberState};
 pub(crate) use command::{UserCommand, UserCommandKind};
@@ -48,7 +48,7 @@ pub trait Observer: Send + 'static {
 
     /// Receives a notice, which is anything other than a Raft event, such as the group's state or a
     /// condition. An observer that wraps a [`Journal`](crate::observe::journal::Journal) or `Spans` must pass on every
-    /// notice, because those also record the ones that are hidden here.
+    /// notice, because those also record the [internal](Notice::Internal) ones.
     fn notice(&mut self, _notice: &Notice) {}
 
     /// Exports what a kill would lose with the open spans. Returns when to call it again. An
@@ -62,33 +62,15 @@ pub trait Observer: Send + 'static {
 #[derive(Debug, Clone)]
 #[non_exhaustive]
 pub enum Notice {
-    /// The gauges of a group, which the driver keeps up to date. Comes once, before the first event
-    /// of the group.
-    #[doc(hidden)]
-    Gauges(Arc<Gauges>),
-    /// A sampled heartbeat: one round in many, the first of a leadership, or one that ends a gap.
-    #[doc(hidden)]
-    Heartbeat(HeartbeatSample),
-    /// The application asked for a campaign or a transfer. The resulting events come next.
-    #[doc(hidden)]
-    Command(UserCommand),
     /// The state of the whole group as this node sees it. Comes right after `Established`, when a
     /// leader sees it change, and when the application sets another status; after the first, at
     /// most once a second.
     Collective(Box<CollectiveState>),
     /// A condition began, still lasts, or ended.
     Condition(Box<ConditionNews>),
-    /// A liveness report, a peer that was lost or regained, or a change of a condition.
-    #[doc(hidden)]
-    Report(Box<MemberReport>),
-    #[doc(hidden)]
-    Routine(RoutineEvents),
-    #[doc(hidden)]
-    ElectionTrace(ElectionTrace),
-    #[doc(hidden)]
-    LateRequest(LateRequest),
-    #[doc(hidden)]
-    Addresses(UnlistedAddresses),
+    /// A notice for the built-in observers, such as the journal and `Spans`. Its content is not part
+    /// of the API. Pass it on to an observer that yours wraps, and otherwise ignore it.
+    Internal(InternalNotice),
 }
 
 impl<F: FnMut(&Event) + Send + 'static> Observer for F {

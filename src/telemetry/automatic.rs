@@ -7,7 +7,9 @@
 use super::spans::{Reservations, Spans, SpansBuilder};
 use super::{Metrics, last_event};
 use crate::host::sync::{Arc, Mutex, MutexGuard};
-use crate::observe::observer::{Notice, Observer, Propagator, Reservation, Reserver};
+use crate::observe::observer::{
+    InternalNotice, Notice, Observer, Propagator, Reservation, Reserver,
+};
 use crate::observe::reports::Report;
 use crate::raft::event::Event;
 use crate::raft::message::{Identity, RequestId};
@@ -124,7 +126,7 @@ impl Observer for Automatic {
 
     fn notice(&mut self, notice: &Notice) {
         // No event follows a failed start.
-        if let Notice::Report(report) = notice
+        if let Notice::Internal(InternalNotice::Report(report)) = notice
             && matches!(report.content, Report::StartFailed(_))
         {
             self.state().start(&report.who, true);

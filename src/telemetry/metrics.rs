@@ -8,7 +8,7 @@ use opentelemetry::metrics::MeterProvider;
 
 use crate::host::sync::{Arc, Mutex, OnceLock};
 use crate::observe::gauges::{DriverGauges, Gauges};
-use crate::observe::observer::{Notice, Observer};
+use crate::observe::observer::{InternalNotice, Notice, Observer};
 use crate::observe::reports::Report;
 use crate::raft::event::Event;
 use crate::raft::types::GroupId;
@@ -114,11 +114,11 @@ impl Metrics {
         }
 
         match notice {
-            Notice::Gauges(gauges) => self.attach(gauges),
-            Notice::Heartbeat(sample) => {
+            Notice::Internal(InternalNotice::Gauges(gauges)) => self.attach(gauges),
+            Notice::Internal(InternalNotice::Heartbeat(sample)) => {
                 self.measure(&sample.who.group, |fold, to| fold.sample(sample, to));
             }
-            Notice::Report(report) => {
+            Notice::Internal(InternalNotice::Report(report)) => {
                 if let Report::Handover(handover) = &report.content {
                     self.measure(&report.who.group, |fold, to| fold.handover(&handover.reason, to));
                 }

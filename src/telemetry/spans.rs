@@ -14,7 +14,7 @@ use crate::host::debug::debug_in_one_line;
 use crate::host::sync::{Arc, Mutex};
 use crate::observe::observer::log::Log;
 use crate::observe::observer::{
-    Notice, Observer, Propagator, Reservation, Reserver, UnlistedAddresses,
+    InternalNotice, Notice, Observer, Propagator, Reservation, Reserver, UnlistedAddresses,
 };
 use crate::observe::reports::Report;
 use crate::raft::event::{Event, EventKind};
@@ -311,35 +311,37 @@ impl Observer for Spans {
         }
 
         match notice {
-            Notice::Heartbeat(sample) => {
+            Notice::Internal(InternalNotice::Heartbeat(sample)) => {
                 self.with_group(&sample.who.group, |group| group.record_heartbeat(sample));
             }
-            Notice::Command(command) => {
+            Notice::Internal(InternalNotice::Command(command)) => {
                 self.with_group(&command.who.group, |group| group.record_command(command));
             }
             Notice::Collective(state) => {
                 self.with_group(&state.who.group, |group| group.record_state(state));
             }
-            Notice::Report(report) if matches!(report.content, Report::StartFailed(_)) => {
+            Notice::Internal(InternalNotice::Report(report))
+                if matches!(report.content, Report::StartFailed(_)) =>
+            {
                 self.shared.group(&report.who.group).record_failed_start(report);
             }
-            Notice::Report(report) => {
+            Notice::Internal(InternalNotice::Report(report)) => {
                 self.with_group(&report.who.group, |group| group.record_report(report));
             }
-            Notice::Routine(events) => {
+            Notice::Internal(InternalNotice::Routine(events)) => {
                 self.with_group(&events.who.group, |group| group.announce_routine(events));
             }
-            Notice::LateRequest(request) => {
+            Notice::Internal(InternalNotice::LateRequest(request)) => {
                 self.with_group(&request.group, |group| group.announce_late(request));
             }
-            Notice::Addresses(addresses) => {
+            Notice::Internal(InternalNotice::Addresses(addresses)) => {
                 *self.shared.setup.unlisted.lock() = Some(addresses.clone());
             }
             Notice::Condition(change) if self.shared.writes_log => {
                 self.shared.log.lock().write_condition(change);
             }
-            Notice::Condition(_) | Notice::ElectionTrace(_) => {}
-            Notice::Gauges(gauges) => {
+            Notice::Condition(_) | Notice::Internal(InternalNotice::ElectionTrace(_)) => {}
+            Notice::Internal(InternalNotice::Gauges(gauges)) => {
                 self.shared.gets_notices.store(true, Ordering::Relaxed);
                 gauges.driver_gauges().set_telemetry(self.shared.setup_check.clone());
                 #[cfg(any(feature = "jobs", feature = "otel-sdk"))]

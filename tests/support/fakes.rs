@@ -5,7 +5,7 @@ use std::sync::{Arc, Condvar, Mutex, OnceLock};
 use std::time::Duration;
 
 use hustings::event::{Event, EventKind};
-use hustings::internal::{Gauges, HeartbeatSample, SampleKind};
+use hustings::internal::{Gauges, HeartbeatSample, InternalNotice, SampleKind};
 use hustings::message::{CallError, Reply, ReplyBody, Request};
 use hustings::observer::{Notice, Observer};
 use hustings::record::HardState;
@@ -172,11 +172,13 @@ impl Observer for Recorder {
 
     fn notice(&mut self, notice: &Notice) {
         match notice {
-            Notice::Gauges(gauges) => self.gauges.set(gauges.clone()).expect("they come once"),
-            Notice::Heartbeat(HeartbeatSample {
+            Notice::Internal(InternalNotice::Gauges(gauges)) => {
+                self.gauges.set(gauges.clone()).expect("they come once");
+            }
+            Notice::Internal(InternalNotice::Heartbeat(HeartbeatSample {
                 kind: SampleKind::Received { interval: Some(interval), .. },
                 ..
-            }) => self.intervals.lock().unwrap().push(*interval),
+            })) => self.intervals.lock().unwrap().push(*interval),
             _ => {}
         }
     }

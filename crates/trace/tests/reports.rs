@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hustings::event::{Event, EventKind, Role};
+use hustings::internal::InternalNotice;
 use hustings::internal::reports::*;
 use hustings::message::Identity;
 use hustings::observer::journal::Journal;
@@ -347,7 +348,7 @@ const fn ms(millis: u64) -> Duration {
 
 fn line(report: &MemberReport) -> String {
     let (output, input) = std::io::pipe().expect("a pipe");
-    let notice = Notice::Report(Box::new(report.clone()));
+    let notice = Notice::Internal(InternalNotice::Report(Box::new(report.clone())));
     Journal::to_writer(input, 1).expect("a journal").notice(&notice);
     std::io::read_to_string(output).expect("text")
 }
@@ -361,7 +362,7 @@ fn span(report: &MemberReport) -> SpanData {
     let MemberReport { at, who, term, role, leader, voted_for, .. } = report.clone();
     let kind = EventKind::WorkStarted;
     spans.observe(&Event { at, sequence: 1, who, term, role, leader, voted_for, kind });
-    spans.notice(&Notice::Report(Box::new(report.clone())));
+    spans.notice(&Notice::Internal(InternalNotice::Report(Box::new(report.clone()))));
     exporter.get_finished_spans().expect("spans").pop().expect("a span")
 }
 

@@ -8,7 +8,7 @@ use super::monitor::members::MemberMonitor;
 use super::peers::Peers;
 use crate::host::clock::Clock;
 use crate::observe::gauges::{DriverGauges, Gauges};
-use crate::observe::observer::{Notice, Observer, Propagator};
+use crate::observe::observer::{InternalNotice, Notice, Observer, Propagator};
 use crate::raft::node::{Input, Node, Output};
 use crate::raft::types::{GroupId, Time, TraceContext};
 
@@ -93,7 +93,7 @@ impl Watch {
 
         heartbeats.record_output(now, node, out);
         for sample in heartbeats.take_samples() {
-            let notice = Notice::Heartbeat(sample);
+            let notice = Notice::Internal(InternalNotice::Heartbeat(sample));
             if let Some(telemetry) = &mut self.telemetry {
                 let _ = catch_unwind(AssertUnwindSafe(|| telemetry.observer.notice(&notice)));
             }

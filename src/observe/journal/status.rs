@@ -9,7 +9,7 @@ use serde::Serialize;
 use super::JOURNAL_VERSION;
 use super::run::RunWithStartId;
 use crate::host::clock::Anchor;
-use crate::observe::observer::Notice;
+use crate::observe::observer::{InternalNotice, Notice};
 use crate::observe::reports::Report;
 use crate::raft::message::Identity;
 use crate::raft::types::{GroupId, Time};
@@ -55,7 +55,9 @@ impl Statuses {
             }
 
             // The periodic sign of life serves as the timer for repeats.
-            Notice::Report(report) if matches!(report.content, Report::Alive(_)) => {
+            Notice::Internal(InternalNotice::Report(report))
+                if matches!(report.content, Report::Alive(_)) =>
+            {
                 let last = self.0.get_mut(&report.who.group)?;
                 if last.text.is_empty() || report.at.since(last.at) < REPEAT_EVERY {
                     return None;

@@ -1,12 +1,38 @@
-//! The notices by which the driver prepares the built-in observers for the events that follow.
+//! The notices that only the built-in observers read.
 
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::command::UserCommand;
+use super::sample::HeartbeatSample;
 use crate::host::debug::debug_in_one_line;
+use crate::observe::gauges::Gauges;
+use crate::observe::reports::MemberReport;
 use crate::raft::event::Event;
 use crate::raft::message::{Identity, RequestId};
 use crate::raft::types::{GroupId, NodeId, Term, TraceContext};
+
+/// A notice for the built-in observers.
+#[derive(Debug, Clone)]
+pub enum InternalNotice {
+    /// The gauges of a group, which the driver keeps up to date. Comes once, before the first event
+    /// of the group.
+    Gauges(Arc<Gauges>),
+    /// A sampled heartbeat: one round in many, the first of a leadership, or one that ends a gap.
+    Heartbeat(HeartbeatSample),
+    /// The application asked for a campaign or a transfer. The resulting events come next.
+    Command(UserCommand),
+    /// A liveness report, a peer that was lost or regained, or a change of a condition.
+    Report(Box<MemberReport>),
+    /// The next events belong to a routine commit.
+    Routine(RoutineEvents),
+    /// The next event names a leader whose election was exported.
+    ElectionTrace(ElectionTrace),
+    /// The next events belong to a request that waited while this process was paused.
+    LateRequest(LateRequest),
+    /// The addresses that differ from the configured list.
+    Addresses(UnlistedAddresses),
+}
 
 /// Announces a traced request that waited while this process was paused, ahead of its events.
 #[derive(Debug, Clone)]

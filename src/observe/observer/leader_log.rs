@@ -1,6 +1,6 @@
 //! The lines that `Service` and `hustings run` log by default: the start, and each new leader.
 
-use super::{ElectionTrace, Notice, Observer};
+use super::{ElectionTrace, InternalNotice, Notice, Observer};
 use crate::observe::reports::{Handover, HandoverReceived, Report};
 use crate::raft::event::{Event, EventKind, LostLeader};
 use crate::raft::types::Term;
@@ -85,9 +85,9 @@ impl Observer for LeaderLog {
     }
 
     fn notice(&mut self, notice: &Notice) {
-        if let Notice::ElectionTrace(trace) = notice {
+        if let Notice::Internal(InternalNotice::ElectionTrace(trace)) = notice {
             self.trace = Some(trace.clone());
-        } else if let Notice::Report(report) = notice
+        } else if let Notice::Internal(InternalNotice::Report(report)) = notice
             && let Report::Handover(Handover { reason })
             | Report::HandoverReceived(HandoverReceived { reason, .. }) = &report.content
         {

@@ -12,7 +12,7 @@ use hustings::clock;
 use hustings::elector::{BoxError, Elector, LeadError};
 use hustings::event::notation::Line;
 use hustings::event::{Event, EventKind};
-use hustings::internal::{BuilderInternals, Gauges};
+use hustings::internal::{BuilderInternals, Gauges, InternalNotice};
 use hustings::observer::journal::Journal;
 use hustings::observer::{Notice, Observer};
 use hustings::transport::grpc::Tls;
@@ -261,7 +261,7 @@ impl Observer for EventLog {
     }
 
     fn notice(&mut self, notice: &Notice) {
-        if let Notice::Gauges(gauges) = notice {
+        if let Notice::Internal(InternalNotice::Gauges(gauges)) = notice {
             let _ = self.gauges.set(gauges.clone());
         }
     }

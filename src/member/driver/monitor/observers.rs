@@ -29,8 +29,8 @@ use crate::member::work::lease_cell::LeaseCell;
 use crate::observe::conditions::ConditionNews;
 use crate::observe::gauges::{DriverGauges, Gauges};
 use crate::observe::observer::{
-    CollectiveState, LateRequest, Notice, Observer, Propagator, Reservation, Reserver,
-    UnlistedAddresses, UserCommand,
+    CollectiveState, InternalNotice, LateRequest, Notice, Observer, Propagator, Reservation,
+    Reserver, UnlistedAddresses, UserCommand,
 };
 use crate::observe::reports::MemberReport;
 use crate::raft::config::Timing;
@@ -209,7 +209,7 @@ impl Observers {
 
     /// Hands a group's gauges to the observers.
     pub(crate) fn attach(&mut self, gauges: &Arc<Gauges>) {
-        self.items.push(Item::Notice(Notice::Gauges(gauges.clone())));
+        self.items.push(Item::Notice(Notice::Internal(InternalNotice::Gauges(gauges.clone()))));
     }
 
     /// Queues a step's events, its heartbeat samples, and the members' state if that has changed.
@@ -219,7 +219,7 @@ impl Observers {
             && let Some(steps) = self.routine.get_mut(group.index)
             && let Some(routine) = steps.classify(group.node, &out.events)
         {
-            self.push(|| Item::Notice(Notice::Routine(routine)));
+            self.push(|| Item::Notice(Notice::Internal(InternalNotice::Routine(routine))));
         }
 
         out.events.iter().for_each(|event| group.members.record_event(event));
@@ -243,7 +243,7 @@ impl Observers {
 
         group.heartbeats.record_output(now, group.node, out);
         for sample in group.heartbeats.take_samples() {
-            self.push_sample(|| Item::Notice(Notice::Heartbeat(sample)));
+            self.push_sample(|| Item::Notice(Notice::Internal(InternalNotice::Heartbeat(sample))));
         }
 
         // Only a step that sends heartbeats checks whether the state of any member has changed.
@@ -294,7 +294,7 @@ impl Observers {
     }
 
     pub(crate) fn push_command(&mut self, command: UserCommand) {
-        self.push(|| Item::Notice(Notice::Command(command)));
+        self.push(|| Item::Notice(Notice::Internal(InternalNotice::Command(command))));
     }
 
     pub(crate) fn push_condition(&mut self, change: ConditionNews) {
@@ -302,15 +302,15 @@ impl Observers {
     }
 
     pub(crate) fn push_report(&mut self, report: MemberReport) {
-        self.push(|| Item::Notice(Notice::Report(Box::new(report))));
+        self.push(|| Item::Notice(Notice::Internal(InternalNotice::Report(Box::new(report)))));
     }
 
     pub(crate) fn push_late_request(&mut self, request: LateRequest) {
-        self.push(|| Item::Notice(Notice::LateRequest(request)));
+        self.push(|| Item::Notice(Notice::Internal(InternalNotice::LateRequest(request))));
     }
 
     pub(crate) fn push_addresses(&mut self, addresses: UnlistedAddresses) {
-        self.push(|| Item::Notice(Notice::Addresses(addresses)));
+        self.push(|| Item::Notice(Notice::Internal(InternalNotice::Addresses(addresses))));
     }
 
     /// Writes a log line that belongs to no event.

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use super::{ElectionSummary, fold};
 use crate::host::debug::debug_in_one_line;
 use crate::host::sync::{Arc, Mutex, MutexGuard};
-use crate::observe::observer::{ElectionTrace, Notice, Observer};
+use crate::observe::observer::{ElectionTrace, InternalNotice, Notice, Observer};
 use crate::raft::event::Event;
 use crate::raft::types::{GroupId, Term};
 
@@ -69,7 +69,7 @@ impl Observer for Recent {
     }
 
     fn notice(&mut self, notice: &Notice) {
-        if let Notice::ElectionTrace(trace) = notice {
+        if let Notice::Internal(InternalNotice::ElectionTrace(trace)) = notice {
             self.traces.lock().insert(trace.group.clone(), trace.clone());
         }
     }

@@ -8,7 +8,7 @@ use crate::host::sync::{Arc, Mutex};
 use crate::member::elector::{Elector, ElectorBuilder, Health, Unready};
 use crate::observe::conditions::ConditionKind;
 use crate::observe::gauges::Gauges;
-use crate::observe::observer::{Notice, Observer};
+use crate::observe::observer::{InternalNotice, Notice, Observer};
 use crate::raft::event::{Event, Role};
 use crate::raft::record::Member;
 use crate::raft::types::GroupId;
@@ -44,7 +44,7 @@ impl Observer for GaugeReader {
     fn observe(&mut self, _: &Event) {}
 
     fn notice(&mut self, notice: &Notice) {
-        if let Notice::Gauges(gauges) = notice
+        if let Notice::Internal(InternalNotice::Gauges(gauges)) = notice
             && gauges.who().group == GroupId::default()
         {
             *self.0.lock() = Some(gauges.clone());

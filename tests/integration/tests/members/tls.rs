@@ -14,6 +14,7 @@ use std::time::Duration;
 use hustings::elector::{Elector, ElectorBuilder, PeerCause, StartError};
 use hustings::event::Event;
 use hustings::internal::Gauges;
+use hustings::internal::InternalNotice;
 use hustings::internal::Order;
 use hustings::internal::grpc::{GrpcConfig, GrpcTransport, Security, status};
 use hustings::message::{CallError, Identity, Reason, Request, RequestBody, RequestId, Verdict};
@@ -217,7 +218,7 @@ struct Attached(std::sync::mpsc::Sender<Arc<Gauges>>);
 impl Observer for Attached {
     fn observe(&mut self, _: &Event) {}
     fn notice(&mut self, notice: &Notice) {
-        if let Notice::Gauges(gauges) = notice {
+        if let Notice::Internal(InternalNotice::Gauges(gauges)) = notice {
             let _ = self.0.send(gauges.clone());
         }
     }

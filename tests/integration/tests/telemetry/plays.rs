@@ -4,7 +4,7 @@ use hustings::event::{
     Alarm, Ballot, Change, ChangeOutcome, ElectionEvidence, EventKind, LeadershipEnd, LossOfLeader,
     Outcome, RecordCause, Revocation, Role, RoundOutcome, TransferCause, TransferOutcome, Trigger,
 };
-use hustings::internal::{HeartbeatSample, SampleKind, UserCommandKind};
+use hustings::internal::{HeartbeatSample, InternalNotice, SampleKind, UserCommandKind};
 use hustings::message::{CallError, Reason, RequestId, RequestKind, Verdict, Willingness};
 use hustings::observer::{ClockOffset, Notice, Observer};
 use hustings::record::RecordId;
@@ -247,7 +247,7 @@ pub(crate) fn heartbeats() {
             term: Term(5),
             kind,
         };
-        player.spans.clone().notice(&Notice::Heartbeat(sample));
+        player.spans.clone().notice(&Notice::Internal(InternalNotice::Heartbeat(sample)));
     };
 
     sample(&a, SampleKind::Round { number: 2, gap: Some(us(120_000)) });

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use hustings::internal::{HeartbeatSample, SampleKind};
+use hustings::internal::{HeartbeatSample, InternalNotice, SampleKind};
 use hustings::message::{Reason, RequestKind};
 use hustings::observer::{Notice, Observer};
 use hustings::telemetry::{ElectionSampler, Spans};
@@ -74,7 +74,12 @@ pub(crate) fn a_round_that_ends_a_gap_is_kept_with_its_requests() {
         let id = hustings::message::RequestId(100 + number);
         for kind in [SampleKind::Round { number, gap }, SampleKind::Sent { id, to: node("b") }] {
             let (at, who, term) = (Time(20_000), a.who.clone(), Term(5));
-            spans.notice(&Notice::Heartbeat(HeartbeatSample { at, who, term, kind }));
+            spans.notice(&Notice::Internal(InternalNotice::Heartbeat(HeartbeatSample {
+                at,
+                who,
+                term,
+                kind,
+            })));
         }
     }
 
@@ -96,7 +101,7 @@ pub(crate) fn heartbeats_are_kept_by_share() {
 
         let sample = |kind| {
             let (at, who, term) = (Time(20_000), a.who.clone(), Term(5));
-            Notice::Heartbeat(HeartbeatSample { at, who, term, kind })
+            Notice::Internal(InternalNotice::Heartbeat(HeartbeatSample { at, who, term, kind }))
         };
         let mut observer = spans;
         observer.notice(&sample(SampleKind::Round { number: 1, gap: None }));

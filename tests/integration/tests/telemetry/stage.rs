@@ -13,7 +13,7 @@ use hustings::event::{
     TimeoutWait, Trigger, WriteId,
 };
 use hustings::internal::registry::SPANS;
-use hustings::internal::{UserCommand, UserCommandKind};
+use hustings::internal::{InternalNotice, UserCommand, UserCommandKind};
 use hustings::message::{Identity, Instance, RequestId, RequestKind, Verdict};
 use hustings::observer::{Notice, Observer};
 use hustings::telemetry::Spans;
@@ -377,7 +377,7 @@ impl Player {
     /// Reports an application's command, with the caller's trace context.
     pub(crate) fn command(&mut self, kind: UserCommandKind, context: TraceContext) {
         let command = UserCommand { who: Arc::clone(&self.who), kind, context };
-        self.spans.notice(&Notice::Command(command));
+        self.spans.notice(&Notice::Internal(InternalNotice::Command(command)));
     }
 
     /// Emits an event with the node's current term, role, leader and vote.

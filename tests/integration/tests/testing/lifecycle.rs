@@ -10,6 +10,7 @@ use std::time::Duration;
 use hustings::config::Timing;
 use hustings::elector::{ConditionKind, DrainError, OnStall, WorkFailure, WorkState};
 use hustings::event::Event;
+use hustings::internal::InternalNotice;
 use hustings::internal::reports::Report;
 use hustings::observer::{Notice, Observer};
 use hustings::testing::TestCluster;
@@ -43,7 +44,7 @@ impl Observer for Reports {
     fn observe(&mut self, _: &Event) {}
 
     fn notice(&mut self, notice: &Notice) {
-        let Notice::Report(report) = notice else { return };
+        let Notice::Internal(InternalNotice::Report(report)) = notice else { return };
         let what = match &report.content {
             Report::Handover(handover) => handover.reason.clone(),
             Report::WorkFailed(failed) => {

@@ -11,7 +11,7 @@ use super::{ContextQuery, Contexts, Item};
 use crate::host::clock::Clock;
 use crate::host::sync::{Arc, Mutex};
 use crate::observe::gauges::DriverGauges;
-use crate::observe::observer::{ElectionTrace, Notice, Observer, Propagator};
+use crate::observe::observer::{ElectionTrace, InternalNotice, Notice, Observer, Propagator};
 use crate::raft::event::{Event, EventKind};
 use crate::raft::types::{GroupId, Time, TraceContext};
 
@@ -125,7 +125,7 @@ impl ObserverThread {
                 term: event.term,
                 trace_id: election.trace_id,
             };
-            let notice = Notice::ElectionTrace(trace);
+            let notice = Notice::Internal(InternalNotice::ElectionTrace(trace));
             self.notify_all(|observer| observer.notice(&notice));
         }
     }

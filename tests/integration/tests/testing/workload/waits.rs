@@ -3,6 +3,7 @@
 //! `conditions` returns each condition's kind, its severity, whether it blocks a rollout, and its
 //! jobs. The workload and its helpers are in `../workload.rs`.
 
+use hustings::internal::InternalNotice;
 use hustings::internal::reports::Report;
 use hustings::observer::{Notice, Observer};
 use hustings::status::JobOrder;
@@ -18,7 +19,7 @@ impl Observer for ReportedWaits {
     fn observe(&mut self, _: &hustings::event::Event) {}
 
     fn notice(&mut self, notice: &Notice) {
-        if let Notice::Report(report) = notice
+        if let Notice::Internal(InternalNotice::Report(report)) = notice
             && let Report::JobWaiting(waiting) = &report.content
         {
             self.0.lock().unwrap().push(waiting.waits_for.clone());

@@ -14,7 +14,7 @@ use std::time::Duration;
 use hustings::elector::{Elector, Leadership};
 use hustings::event::Event;
 use hustings::internal::reports::Report;
-use hustings::internal::{ApplicationEvent, WorkEvent};
+use hustings::internal::{ApplicationEvent, InternalNotice, WorkEvent};
 use hustings::internal::{ElectorInternals, LeadershipInternals};
 use hustings::message::{FaultKind, Willingness};
 use hustings::observer::{MemberState, Notice, Observer};
@@ -96,7 +96,7 @@ impl Observer for Victims {
     fn observe(&mut self, _: &Event) {}
 
     fn notice(&mut self, notice: &Notice) {
-        if let Notice::Report(report) = notice
+        if let Notice::Internal(InternalNotice::Report(report)) = notice
             && let Report::HandoverReceived(handover) = &report.content
             && handover.has_stalled == Some(true)
             && let Ok(from) = NodeId::new(&handover.from)
