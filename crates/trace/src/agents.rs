@@ -25,10 +25,10 @@ pub(super) mod losses;
 mod lost_steps;
 mod marks;
 pub(super) mod notes;
-pub(super) mod repeated;
+mod repeated;
 mod request;
 mod sampling;
-pub(super) mod shares;
+mod shares;
 mod spool;
 pub(super) mod stats;
 mod workflows;
@@ -45,7 +45,9 @@ use costs::Cost;
 pub(super) use graph::{Edge, Graph};
 use losses::Loss;
 pub(super) use notes::Notes;
+pub use repeated::RepeatedStep;
 pub use request::{Request, requests};
+pub use shares::Shares;
 pub(super) use stats::{TaskStats, is_same_currency};
 
 /// The longest parent chain that is followed. A corrupt trace may contain a cycle.

@@ -482,11 +482,9 @@ pub enum Fact {
         incomplete_from: Option<u64>,
         /// The newest entry of the omitted routine commits, if no other events are omitted.
         committed: Option<LogId>,
-        /// Empty in older archives. Not part of the API.
-        #[doc(hidden)]
+        /// The sums of each job's omitted attempts, which are opaque. Empty in older archives.
         jobs: Box<[OmittedAttempts]>,
-        /// Whether the reader omitted the records, and has counted them all. Not part of the API.
-        #[doc(hidden)]
+        /// Whether the reader omitted the records, and has counted them all.
         is_folded: bool,
     },
     /// A summary of repetitive events that a journal omitted.
@@ -572,17 +570,22 @@ pub enum Fact {
         /// The due time of the run that it starts or cancels, in RFC 3339.
         due: Option<Name>,
     },
-    /// Follows each [`Fact::Condition`], which cannot gain fields. Not part of the API.
-    #[doc(hidden)]
+    /// Follows each [`Fact::Condition`], with opaque details for `hustings why`.
     ConditionDetails(Box<ConditionDetails>),
-    /// Follows a [`Fact::PeerLost`], which cannot gain fields. Not part of the API.
-    #[doc(hidden)]
+    /// Follows a [`Fact::PeerLost`], with the error that the member saw.
     #[non_exhaustive]
-    PeerError { peer: Name, error: Name },
-    /// Follows a journal's [`Fact::LeaderKnown`] if the election is exported. Not part of the API.
-    #[doc(hidden)]
+    PeerError {
+        /// The peer.
+        peer: Name,
+        /// The error's text.
+        error: Name,
+    },
+    /// Follows a journal's [`Fact::LeaderKnown`] if the election is exported.
     #[non_exhaustive]
-    ElectionTrace { trace_id: Box<u128> },
+    ElectionTrace {
+        /// The id of the election's trace.
+        trace_id: Box<u128>,
+    },
     /// The member began to stop.
     #[non_exhaustive]
     Stopping {

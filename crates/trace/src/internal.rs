@@ -3,6 +3,7 @@
 
 #![allow(missing_docs, reason = "each item is documented where it is defined")]
 
+use crate::Moment;
 pub use crate::check::Format;
 pub use crate::check::{BallotCast, Ballots};
 pub use crate::clocks::{Clocks, Offset, Offsets};
@@ -19,8 +20,6 @@ pub mod agents {
     pub use crate::agents::graph::{Edge, Graph, Node};
     pub use crate::agents::losses::Loss;
     pub use crate::agents::notes::Notes;
-    pub use crate::agents::repeated::RepeatedStep;
-    pub use crate::agents::shares::Shares;
     pub use crate::agents::stats::TaskStats;
 }
 
@@ -34,4 +33,25 @@ pub mod jobs {
 
 pub mod render {
     pub use crate::render::*;
+}
+
+/// The private methods of `Moment` that the CLI calls.
+pub trait MomentInternals: Sized {
+    fn shown(self, now: Moment) -> String;
+    fn dated(self, now: Moment) -> String;
+    fn date(self) -> String;
+}
+
+impl MomentInternals for Moment {
+    fn shown(self, now: Moment) -> String {
+        Moment::shown(self, now)
+    }
+
+    fn dated(self, now: Moment) -> String {
+        Moment::dated(self, now)
+    }
+
+    fn date(self) -> String {
+        Moment::date(self)
+    }
 }

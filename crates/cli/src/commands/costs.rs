@@ -5,8 +5,9 @@ use std::io::{self, Write};
 
 use clap::{Args, ValueEnum};
 use hustings_trace::Name;
+use hustings_trace::agents::Shares;
 use hustings_trace::agents::{Act, Kind};
-use hustings_trace::internal::agents::{Costs, Notes, Row, Shares};
+use hustings_trace::internal::agents::{Costs, Notes, Row};
 use serde_json::json;
 
 use crate::evidence::agents::{

@@ -2,6 +2,8 @@
 
 use std::io::{self, Write};
 
+use hustings_trace::internal::MomentInternals;
+
 use crate::evidence::histories::{
     ReportArgs, group_name, note_left_out, read_full_histories, spans_days,
 };

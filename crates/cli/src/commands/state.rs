@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::io::{self, Write};
 
 use clap::Args;
+use hustings_trace::internal::MomentInternals;
 use hustings_trace::internal::explain::{
     self as trace, AgentState, Histories, History, Impasse, MemberState, Moment, WorkerState,
     WorkerStates,

@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use hustings_trace::Name;
 use hustings_trace::agents::{Act, Request, requests};
+use hustings_trace::internal::MomentInternals;
 use hustings_trace::internal::agents::{Loss, Notes, TaskStats};
 use hustings_trace::internal::explain::{
     self as trace, Histories, History, Moment, Objective, ObjectiveVerdict, Stats,

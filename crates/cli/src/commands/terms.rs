@@ -2,6 +2,7 @@
 
 use std::io::{self, Write};
 
+use hustings_trace::internal::MomentInternals;
 use hustings_trace::internal::explain::{self as trace, History, IntervalKind, Moment};
 use serde_json::Value;
 

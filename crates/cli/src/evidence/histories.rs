@@ -4,6 +4,7 @@
 use std::io::{self, Write};
 
 use clap::Args;
+use hustings_trace::internal::MomentInternals;
 use hustings_trace::internal::explain::{Histories, History, Moment};
 
 use super::input::{Input, warn};
@@ -80,7 +81,7 @@ pub(crate) fn group_key(history: &History) -> Option<(&str, &str)> {
 
 pub(crate) fn spans_days(histories: &[History]) -> bool {
     let ends = histories.iter().flat_map(|history| <[Moment; 2]>::from(history.span()));
-    ends.clone().min().map(Moment::date) != ends.max().map(Moment::date)
+    ends.clone().min().map(|at| at.date()) != ends.max().map(|at| at.date())
 }
 
 /// Returns the group's name for a heading, which says if the cluster has been replaced.

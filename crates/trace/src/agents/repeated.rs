@@ -29,7 +29,6 @@ impl Request {
     /// Returns the attempts at this request's steps that failed or lost their leader and were then
     /// retried, in the order of the retries.
     #[must_use]
-    #[doc(hidden)]
     pub fn repeated_steps(&self) -> Vec<RepeatedStep> {
         // The latest attempt at each step: its assignment (`award`), and the step's span, if any.
         let mut attempts: HashMap<&Name, (&Act, Option<&Act>)> = HashMap::new();

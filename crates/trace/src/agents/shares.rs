@@ -35,7 +35,6 @@ pub struct Shares {
 impl Request {
     /// Splits the request's duration into time queued, without a leader, working, and other.
     #[must_use]
-    #[doc(hidden)]
     pub fn shares(&self) -> Shares {
         let (from, until) = (self.from.0, self.from.after(self.lasted).0);
         let intervals_of = |wanted: fn(&Act) -> bool| {

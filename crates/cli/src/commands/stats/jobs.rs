@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write};
 
 use hustings_trace::Name;
+use hustings_trace::internal::MomentInternals;
 use hustings_trace::internal::explain::{History, Moment, spoken};
 use hustings_trace::internal::jobs::{Caveat, JobHistory, caveats, jobs};
 use serde_json::Value;

@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use hustings::NodeId;
+use hustings_trace::internal::MomentInternals;
 use hustings_trace::internal::explain::Moment;
 use hustings_trace::internal::printable;
 

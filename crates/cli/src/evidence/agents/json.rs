@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 
 use hustings_trace::Name;
+use hustings_trace::agents::RepeatedStep;
 use hustings_trace::agents::{Act, Cascades, Kind, Request};
-use hustings_trace::internal::agents::{Edge, Graph, Node, RepeatedStep, RequestDetails};
+use hustings_trace::internal::agents::{Edge, Graph, Node, RequestDetails};
 use serde_json::{Value, json};
 
 use super::CallTotals;

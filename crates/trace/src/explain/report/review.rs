@@ -320,8 +320,7 @@ impl Review {
         self.target = Target { evidence: self.target.evidence.take(), ..target };
     }
 
-    /// For the CLI, and not part of the API: adds a note for each member that sent no journal.
-    #[doc(hidden)]
+    /// Adds a note for each member that sent no journal.
     pub fn note_missing_journals<'n>(
         &mut self,
         notes: impl Iterator<Item = (Option<&'n str>, String)>,

@@ -126,8 +126,7 @@ impl History {
         History::of("".into(), "".into(), Vec::new(), Clocks::default(), BTreeMap::new())
     }
 
-    /// Describes the records that were left out, if any. Not part of the API.
-    #[doc(hidden)]
+    /// Describes the records that were left out, if any.
     #[must_use]
     pub fn left_out_note(&self) -> Option<String> {
         let (count, first) = (self.left_out, self.span().0);
@@ -140,15 +139,13 @@ impl History {
         (count > 0).then(|| format!("{count} records were left out, because they have no time"))
     }
 
-    /// Returns when a newer cluster of the same name replaced this one. Not part of the API.
-    #[doc(hidden)]
+    /// Returns when a newer cluster of the same name replaced this one.
     #[must_use]
     pub fn replaced_at(&self) -> Option<Moment> {
         self.replaced_at
     }
 
-    /// Whether spans are among the evidence, which omit repeated elections. Not part of the API.
-    #[doc(hidden)]
+    /// Whether spans are among the evidence, which omit repeated elections.
     #[must_use]
     pub fn has_spans(&self) -> bool {
         self.events.iter().any(|event| event.record.source.span.is_some())

@@ -45,18 +45,15 @@ impl Moment {
     }
 
     /// Formats the time for a report that is about `now`: `11:13:58.853` on the same day, and
-    /// otherwise with its date. For the CLI, and not part of the API.
-    #[doc(hidden)]
+    /// otherwise with its date.
     #[must_use]
-    pub fn shown(self, now: Moment) -> String {
+    pub(crate) fn shown(self, now: Moment) -> String {
         if date(self.0) == date(now.0) { self.clock() } else { self.dated(now) }
     }
 
-    /// Formats the date and the time. From a day before `now`, it omits the milliseconds. For the
-    /// CLI, and not part of the API.
-    #[doc(hidden)]
+    /// Formats the date and the time. From a day before `now`, it omits the milliseconds.
     #[must_use]
-    pub fn dated(self, now: Moment) -> String {
+    pub(crate) fn dated(self, now: Moment) -> String {
         let mut text = self.to_string();
         if now.since(self) >= DAY {
             text.truncate(text.len() - ".853".len());
@@ -64,10 +61,9 @@ impl Moment {
         text
     }
 
-    /// Formats the date: `2026-12-20`. For the CLI, and not part of the API.
-    #[doc(hidden)]
+    /// Formats the date: `2026-12-20`.
     #[must_use]
-    pub fn date(self) -> String {
+    pub(crate) fn date(self) -> String {
         date(self.0)
     }
 
