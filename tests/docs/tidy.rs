@@ -4,6 +4,7 @@ mod cancel_safety;
 mod circles;
 mod cli;
 mod documents;
+mod hidden;
 mod layers;
 mod log_targets;
 

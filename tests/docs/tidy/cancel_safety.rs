@@ -24,7 +24,7 @@ fn undocumented(source: &Source) -> Vec<String> {
 
         let above = source.raw[..line - 1].iter().rev().map(|text| text.trim());
         let mut docs = above.take_while(|text| text.starts_with("///") || text.starts_with("#["));
-        if !docs.any(|text| text == "/// # Cancel safety" || text == "#[doc(hidden)]") {
+        if !docs.any(|text| text == "/// # Cancel safety") {
             found.push(source.at(line, "add a section `# Cancel safety`"));
         }
     }
