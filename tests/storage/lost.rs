@@ -188,6 +188,18 @@ fn a_state_file_stays_locked_after_the_lock_file_is_deleted() {
     assert_eq!(load(dir.path()).expect("it is free"), Some(state(9)));
 }
 
+/// `File::try_lock` is documented as free to change its system call, but earlier releases use `flock`.
+#[test]
+fn the_lock_of_a_directory_is_an_flock() {
+    let dir = dir_with_state();
+    let earlier = fs::File::open(dir.path().join("lock")).expect("the lock file");
+    rustix::fs::flock(&earlier, rustix::fs::FlockOperation::LockExclusive).expect("it is free");
+    assert!(matches!(load(dir.path()), Err(StorageError::Locked { .. })));
+
+    rustix::fs::flock(&earlier, rustix::fs::FlockOperation::Unlock).expect("it was held");
+    assert_eq!(load(dir.path()).expect("it is free"), Some(state(8)));
+}
+
 /// A start script may hold a lock on the directory itself, as in `flock DIR service`.
 #[test]
 fn a_directory_that_is_locked_by_a_script_can_be_used() {

@@ -107,7 +107,7 @@ pub(crate) struct LockedFile(File);
 #[cfg(unix)]
 impl Drop for LockedFile {
     fn drop(&mut self) {
-        let _ = rustix::fs::flock(&self.0, rustix::fs::FlockOperation::Unlock);
+        let _ = self.0.unlock();
     }
 }
 
@@ -331,7 +331,7 @@ impl Directory for OsDirectory {
 #[cfg(unix)]
 fn lock_directory_shared(path: &Path) -> Result<LockedFile, StorageError> {
     let directory = File::open(path).map_err(|source| io_error("open", path, source))?;
-    let _ = rustix::fs::flock(&directory, rustix::fs::FlockOperation::NonBlockingLockShared);
+    let _ = directory.try_lock_shared();
     Ok(LockedFile(directory))
 }
 
@@ -432,19 +432,20 @@ fn lock(path: &Path) -> Result<LockedFile, StorageError> {
 /// Takes an exclusive lock, or fails with [`ErrorKind::WouldBlock`] if it is held.
 #[cfg(unix)]
 fn try_lock(file: &File) -> io::Result<()> {
-    use rustix::fs::{FlockOperation, flock};
     use rustix::io::Errno;
 
     loop {
-        match flock(file, FlockOperation::NonBlockingLockExclusive) {
-            Err(Errno::INTR) => {}
+        let Err(error) = file.try_lock().map_err(io::Error::from) else { return Ok(()) };
+        match Errno::from_io_error(&error) {
+            Some(Errno::INTR) => {}
             // Network file systems report a held lock this way.
-            Err(Errno::ACCESS) => return Err(ErrorKind::WouldBlock.into()),
-            locked => return Ok(locked?),
+            Some(Errno::ACCESS) => return Err(ErrorKind::WouldBlock.into()),
+            _ => return Err(error),
         }
     }
 }
 
+/// On Windows, a lock would keep other programs from reading the file.
 #[cfg(not(unix))]
 fn try_lock(_: &File) -> io::Result<()> {
     Ok(())

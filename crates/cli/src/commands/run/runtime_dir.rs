@@ -11,7 +11,7 @@
 //! | its subdirectory `guard` | the guard | a successor finds the guard without the data directory |
 //! | `command.lock` in the data directory | the guard | a successor finds the guard without the temporary directory |
 
-use std::fs::{self, DirBuilder, File};
+use std::fs::{self, DirBuilder, File, TryLockError};
 use std::io;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt};
@@ -19,8 +19,6 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use hustings::Settings;
-use rustix::fs::{FlockOperation, flock};
-use rustix::io::Errno;
 use rustix::process::geteuid;
 use tracing::warn;
 
@@ -60,7 +58,7 @@ impl RuntimeDir {
         DirBuilder::new().mode(0o700).create(&path)?;
 
         let mut created = RuntimeDir { lock: File::open(&path)?, path };
-        flock(&created.lock, FlockOperation::LockExclusive)?;
+        created.lock.lock()?;
         fs::create_dir(created.path.join(GUARD))?;
 
         let path = parent.join(format!("{}{unique:016x}", prefix.0));
@@ -109,7 +107,7 @@ impl Prefix {
         entries
             .filter(|entry| entry.file_name().as_bytes().starts_with(self.0.as_bytes()))
             .map(|entry| entry.path())
-            .filter(|path| is_own(path) && !is_locked(path, FlockOperation::NonBlockingLockShared))
+            .filter(|path| is_own(path) && !is_locked(path, File::try_lock_shared))
             .collect()
     }
 }
@@ -123,7 +121,7 @@ pub(super) async fn wait_for_orphans(prefix: &Prefix, data: Option<&Path>) {
 
     let mut warn_at = Some(Instant::now() + WARN_AFTER);
     for lock in locks {
-        while is_locked(&lock, FlockOperation::NonBlockingLockExclusive) {
+        while is_locked(&lock, File::try_lock) {
             if warn_at.take_if(|at| Instant::now() >= *at).is_some() {
                 warn!(
                     target: LOG_TARGET,
@@ -153,7 +151,7 @@ pub(super) fn lock_as_guard(runtime_dir: Option<&Path>, data: Option<&Path>) -> 
         files.extend(File::options().append(true).create(true).mode(0o600).open(path).ok());
     }
 
-    files.retain(|file| flock(file, FlockOperation::LockShared).is_ok());
+    files.retain(|file| file.lock_shared().is_ok());
     files
 }
 
@@ -167,8 +165,8 @@ pub(super) fn is_own(path: &Path) -> bool {
         .is_ok_and(|found| found.is_dir() && found.uid() == geteuid().as_raw())
 }
 
-fn is_locked(path: &Path, probe: FlockOperation) -> bool {
-    File::open(path).is_ok_and(|file| flock(&file, probe) == Err(Errno::WOULDBLOCK))
+fn is_locked(path: &Path, probe: fn(&File) -> Result<(), TryLockError>) -> bool {
+    File::open(path).is_ok_and(|file| matches!(probe(&file), Err(TryLockError::WouldBlock)))
 }
 
 /// The candidate parent directories. `/dev/shm` is for containers with a read-only root.

@@ -8,7 +8,6 @@ use std::io;
 use std::os::unix::fs::{DirBuilderExt, FileTypeExt, MetadataExt, PermissionsExt, chown};
 use std::path::{Path, PathBuf};
 
-use rustix::fs::{FlockOperation, flock};
 use rustix::process::geteuid;
 use tokio::net::{UnixListener, UnixSocket};
 use tracing::warn;
@@ -106,7 +105,7 @@ fn refuse_other_file(path: &Path) -> io::Result<()> {
 
 fn lock(socket: &Path) -> io::Result<(File, FileId)> {
     let file = lease_record::open(&lock_path(socket))?;
-    if flock(&file, FlockOperation::NonBlockingLockExclusive).is_err() {
+    if file.try_lock().is_err() {
         return Err(io::Error::other("another member serves it"));
     }
 
