@@ -1,12 +1,13 @@
-//! No files import each other in a circle, except a module and its own descendants.
+//! No sibling modules import each other in a circle. A module counts together with all of its
+//! descendants: `work.rs` and the folder `work/` are one unit.
 //!
-//! To break a circle, move the part that its files share into a file below them.
+//! To break a circle, move the part that its modules share into a file below them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{PACKAGES, Source, none, only, paths, sources};
 
-/// The circles that are the clearest form: all files of each, and the reason.
+/// The circles that are the clearest form: the file of each sibling, and the reason.
 const ALLOWED: &[(&[&str], &str)] = &[
     (
         &[
@@ -29,12 +30,12 @@ const ALLOWED: &[(&[&str], &str)] = &[
 ];
 
 #[test]
-fn no_files_import_each_other_in_a_circle() {
+fn no_sibling_modules_import_each_other_in_a_circle() {
     let found = PACKAGES.into_iter().flat_map(|root| circles(root, &sources(root)));
     none(faults(&Vec::from_iter(found), ALLOWED));
 }
 
-/// The files of a circle, each with the paths that it imports from the others.
+/// The file of each sibling in a circle, with the imports by which its unit reaches the others.
 type Circle = BTreeMap<String, Vec<String>>;
 
 /// A module or an item, as the names that lead to it from the crate's root.
@@ -47,22 +48,24 @@ fn faults(found: &[Circle], allowed: &[(&[&str], &str)]) -> Vec<String> {
     let new = found.iter().filter(|it| !allowed.iter().any(|(files, _)| is_same(it, files)));
     let stale = allowed.iter().filter(|(files, _)| !found.iter().any(|it| is_same(it, files)));
 
-    let line = |(file, used): (&String, &Vec<String>)| format!("\n  {file}: {}", used.join(", "));
-    new.map(|circle| format!("a circle of imports:{}", String::from_iter(circle.iter().map(line))))
+    let lines = |circle: &Circle| Vec::from_iter(circle.values().flatten().cloned()).join("\n  ");
+    new.map(|circle| format!("a circle of imports:\n  {}", lines(circle)))
         .chain(stale.map(|(files, _)| format!("{files:?} is no circle: remove it from ALLOWED")))
         .collect()
 }
 
-/// Finds the largest sets of files in which each file reaches every other.
+/// Finds the largest sets of siblings in which each reaches every other.
 fn circles(root: &str, files: &[&Source]) -> BTreeSet<Circle> {
     let modules = BTreeMap::from_iter(files.iter().map(|file| (module(root, file), *file)));
     let named = BTreeMap::from_iter(modules.iter().map(|(own, file)| (own, named(own, file))));
 
-    let mut imports: BTreeMap<&Names, BTreeSet<(&Names, String)>> = BTreeMap::new();
+    let mut imports = BTreeMap::from_iter(modules.keys().map(|own| (&own[..], BTreeSet::new())));
     for (own, paths) in &named {
-        let homes = paths.iter().map(|(path, _)| (home(path, &named), path.join("::")));
-        let others = homes.filter(|(home, _)| !home.starts_with(own) && !own.starts_with(home));
-        imports.insert(own, others.collect());
+        for (path, _) in paths {
+            let Some((from, to)) = siblings(own, home(path, &named)) else { continue };
+            let import = format!("{}: {}", modules[*own].path, path.join("::"));
+            imports.entry(from).or_default().insert((to, import));
+        }
     }
 
     let reach = BTreeMap::from_iter(imports.keys().map(|start| {
@@ -73,15 +76,21 @@ fn circles(root: &str, files: &[&Source]) -> BTreeSet<Circle> {
         (*start, seen)
     }));
 
-    let circle_of = |start: &Names| {
+    let circle_of = |start: &[String]| {
         let is_within =
-            |other: &Names| reach[start].contains(other) && reach[other].contains(start);
+            |other: &[String]| reach[start].contains(other) && reach[other].contains(start);
         Circle::from_iter(modules.iter().filter(|(own, _)| is_within(own)).map(|(own, file)| {
-            let used = imports[own].iter().filter(|(to, _)| is_within(to));
-            (file.path.clone(), used.map(|(_, path)| path.clone()).collect())
+            let used = imports[&own[..]].iter().filter(|(to, _)| is_within(to));
+            (file.path.clone(), used.map(|(_, import)| import.clone()).collect())
         }))
     };
-    modules.keys().filter(|own| reach[own].contains(own)).map(circle_of).collect()
+    imports.keys().copied().filter(|own| reach[own].contains(own)).map(circle_of).collect()
+}
+
+/// The two children of one parent that hold `from` and `to`. `None` if one holds the other.
+fn siblings<'a>(from: &'a [String], to: &'a [String]) -> Option<(&'a [String], &'a [String])> {
+    let fork = from.iter().zip(to).position(|(from, to)| from != to)?;
+    Some((&from[..=fork], &to[..=fork]))
 }
 
 fn module(root: &str, file: &Source) -> Names {
@@ -156,11 +165,40 @@ fn circles_and_stale_entries_are_found() {
     let circle = found("use crate::{a::First, Other as _};");
     assert_eq!(
         only(faults(&circle, &[])),
-        "a circle of imports:\n  src/a.rs: Second\n  src/b.rs: c::g\n  src/c.rs: a::First, Other"
+        "a circle of imports:\n  src/a.rs: Second\n  src/b.rs: c::g\n  src/c.rs: a::First\n  \
+         src/c.rs: Other"
     );
     none(faults(&circle, allowed));
 
     let no_circle =
         found("#[cfg(doc)]\nuse crate::a;\n#[cfg(test)]\nmod tests {\nuse crate::a;\n}");
     assert!(only(faults(&no_circle, allowed)).ends_with("remove it from ALLOWED"));
+}
+
+#[test]
+fn a_circle_through_a_header_and_two_folders_is_found() {
+    let found = |in_work: &str| {
+        let files = [
+            Source::new("src/lib.rs", "mod member;"),
+            Source::new("src/member.rs", "pub use self::driver::Handle;"),
+            Source::new("src/member/driver.rs", "use self::y::Y;\npub struct Handle;"),
+            Source::new(
+                "src/member/driver/y.rs",
+                "use super::Handle;\nuse crate::member::work::z::Z;",
+            ),
+            Source::new("src/member/shared.rs", "pub struct Shared;"),
+            Source::new("src/member/work.rs", "mod x;\nmod z;"),
+            Source::new("src/member/work/x.rs", in_work),
+            Source::new("src/member/work/z.rs", "pub struct Z;"),
+        ];
+        Vec::from_iter(circles("src", &Vec::from_iter(&files)))
+    };
+    let allowed: &[(&[&str], &str)] = &[(&["src/member/driver.rs", "src/member/work.rs"], "why")];
+
+    for import in ["use crate::member::driver::Handle;", "use crate::member::Handle;"] {
+        let fault = only(faults(&found(import), &[]));
+        assert!(fault.contains("src/member/work/x.rs") && fault.contains("src/member/driver/y.rs"));
+        none(faults(&found(import), allowed));
+    }
+    none(faults(&found("use crate::member::shared::Shared;"), &[]));
 }
