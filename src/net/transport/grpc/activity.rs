@@ -13,6 +13,8 @@ use crate::observe::conditions::PeerCause;
 use crate::raft::message::{Identity, Reason, Reply, Verdict};
 use crate::raft::types::{ClusterHash, NodeId, nanos};
 
+/// The interval and timeout of the server's keepalive pings.
+pub(super) const KEEPALIVE: Duration = Duration::from_secs(20);
 /// The number of consecutive invalid replies after which the other end counts as a wrong peer.
 const INVALID_REPLIES_MAX: u32 = 8;
 

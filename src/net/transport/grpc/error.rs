@@ -5,6 +5,7 @@ use std::io;
 
 use tonic::{Code, Status};
 
+use super::net::LookupError;
 #[cfg(feature = "tls-no-provider")]
 use super::tls::TlsFailure;
 use crate::host::error_text::with_causes;
@@ -16,32 +17,6 @@ use crate::raft::message::CallError;
 #[derive(Debug, thiserror::Error)]
 #[error("closed the connection without a handshake")]
 pub(super) struct NoHandshake;
-
-/// The reason why a host name has no addresses.
-#[derive(Debug, Clone, thiserror::Error)]
-pub(super) enum LookupError {
-    /// The name is unknown, or no name server answers.
-    #[error("does not resolve: {0}")]
-    Unresolved(String),
-    /// This process could not ask, for example for lack of files.
-    #[error("the DNS lookup failed: {0}")]
-    Local(String),
-}
-
-impl From<io::Error> for LookupError {
-    fn from(error: io::Error) -> LookupError {
-        // glibc's answer to an unknown name if nsswitch.conf ends with a module that is missing.
-        if error.kind() == io::ErrorKind::ResourceBusy {
-            return LookupError::Unresolved("no installed name service knows it".to_owned());
-        }
-
-        // On Unix, only a failed system call has a code. On Windows, the resolver's errors do too.
-        if cfg!(unix) && error.raw_os_error().is_some() {
-            return LookupError::Local(error.to_string());
-        }
-        LookupError::Unresolved(error.to_string())
-    }
-}
 
 /// Converts the error of a failed lookup.
 pub(super) fn lookup_error(error: &LookupError) -> CallError {

@@ -9,7 +9,6 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::sync::oneshot;
 
-use super::error::LookupError;
 use super::local_user::Ends;
 use crate::host::clock;
 
@@ -20,6 +19,32 @@ pub use simulated::{Answer, Connection, Listening, Sockets};
 /// should carry (RFC 9000, §14). On a path with a smaller MTU that drops ICMP, a larger segment is
 /// retransmitted forever and blocks the connection.
 const SEGMENT_LEN_MAX: u32 = 1_160;
+
+/// The reason why a host name has no addresses.
+#[derive(Debug, Clone, thiserror::Error)]
+pub(super) enum LookupError {
+    /// The name is unknown, or no name server answers.
+    #[error("does not resolve: {0}")]
+    Unresolved(String),
+    /// This process could not ask, for example for lack of files.
+    #[error("the DNS lookup failed: {0}")]
+    Local(String),
+}
+
+impl From<io::Error> for LookupError {
+    fn from(error: io::Error) -> LookupError {
+        // glibc's answer to an unknown name if nsswitch.conf ends with a module that is missing.
+        if error.kind() == io::ErrorKind::ResourceBusy {
+            return LookupError::Unresolved("no installed name service knows it".to_owned());
+        }
+
+        // On Unix, only a failed system call has a code. On Windows, the resolver's errors do too.
+        if cfg!(unix) && error.raw_os_error().is_some() {
+            return LookupError::Local(error.to_string());
+        }
+        LookupError::Unresolved(error.to_string())
+    }
+}
 
 /// The source of sockets. Without the feature `sim` it is zero-sized and always uses the system.
 #[derive(Debug, Clone, Default)]

@@ -12,8 +12,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::address::Address;
-use super::error::LookupError;
-use super::net::Net;
+use super::net::{LookupError, Net};
 use crate::host::sync::Mutex;
 
 /// The least time between two lookups. A peer that is down may be dialled in quick succession.

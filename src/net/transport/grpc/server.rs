@@ -35,7 +35,7 @@ use self::accept_log::AcceptLog;
 use self::client::{Client, RequestPermit, ServerState};
 use self::connections::Connections;
 use self::scheduler::Scheduler;
-use super::activity::Activity;
+use super::activity::{Activity, KEEPALIVE};
 use super::codec::ElectionCodec;
 use super::error::status_of_handle;
 use super::frames::{Framed, OFFER, PREFACE};
@@ -63,8 +63,6 @@ use crate::raft::types::{NodeId, TraceContext};
 const HANDSHAKE_MAX: Duration = Duration::from_secs(10);
 /// The timeout for the bytes that identify the protocol, which follow the handshake at once.
 const PREFACE_MAX: Duration = Duration::from_secs(2);
-/// The interval and timeout of keepalive pings.
-pub(super) const KEEPALIVE: Duration = Duration::from_secs(20);
 /// The maximum concurrent requests on one connection, for all groups. Further ones queue.
 const STREAMS_MAX: u32 = 256;
 /// The HTTP/2 flow control windows, in bytes.

@@ -7,9 +7,8 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep_until, timeout};
 
-use super::super::activity::Activity;
+use super::super::activity::{Activity, KEEPALIVE};
 use super::super::link::{Connection, Link};
-use super::super::server::KEEPALIVE;
 use super::Peer;
 
 /// The longest time for which a reply, a ping or the keepalive may be overdue.
