@@ -63,6 +63,8 @@
 //! collector or with a hostile `traceparent`.
 
 mod automatic;
+#[cfg(feature = "otel-sdk")]
+mod batch;
 pub(crate) mod bridge;
 mod context;
 mod downtime;
@@ -118,9 +120,7 @@ pub use spans::{ELECTIONS_PER_MINUTE, Spans, SpansBuilder};
 pub(crate) use stamp::StampedWork;
 #[cfg(feature = "otlp")]
 #[cfg_attr(not(feature = "service"), allow(unused_imports))]
-pub(crate) use {
-    otlp::flush_service_exporter, otlp::init_if_needed, provider::flush_own_providers,
-};
+pub(crate) use {batch::flush_own_providers, otlp::flush_service_exporter, otlp::init_if_needed};
 
 /// The `opentelemetry` release that this crate uses. Each release has its own global providers, so
 /// a provider installed through another release is not seen here.

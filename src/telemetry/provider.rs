@@ -1,10 +1,6 @@
 //! Assembles a tracer provider that loses nothing of an election, for the application's exporter and
 //! for that of `init`.
 
-mod backlog;
-mod batch;
-mod priority;
-
 use std::time::Duration;
 
 use opentelemetry::Context;
@@ -15,15 +11,10 @@ use opentelemetry_sdk::trace::{
     TracerProviderBuilder,
 };
 
+use super::batch::{Batcher, has_usage};
 use super::ids::ChosenIds;
 use super::sampler::PartialSampling;
 use super::{ElectionSampler, stamp};
-pub(super) use batch::export_problem;
-#[cfg(feature = "otlp")]
-pub(crate) use batch::{flush_own_providers, has_own_provider};
-pub(super) use priority::has_usage;
-#[cfg(feature = "otlp")]
-pub(super) use priority::{Priority, ROUTINE_DELAY, URGENT_DELAY};
 
 /// Returns the builder of a tracer provider for your exporter and sampler. It traces elections as
 /// completely as `telemetry::init` does.
@@ -64,7 +55,7 @@ pub fn tracer_provider(
     exporter: impl SpanExporter + 'static,
     sampler: impl ShouldSample + Clone + 'static,
 ) -> TracerProviderBuilder {
-    builder(batch::Batcher::start(exporter), ElectionSampler::new(sampler))
+    builder(Batcher::start(exporter), ElectionSampler::new(sampler))
 }
 
 /// Returns a builder whose finished spans go to `export`.

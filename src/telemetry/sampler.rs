@@ -7,8 +7,8 @@ use opentelemetry::trace::{Link, SpanKind, TraceContextExt, TraceId, TraceState}
 use opentelemetry::{Context, KeyValue};
 use opentelemetry_sdk::trace::{Sampler, SamplingDecision, SamplingResult, ShouldSample};
 
+use super::batch::has_usage;
 use super::keys::{self, span};
-use super::provider::has_usage;
 use super::setup_check::{HAS_SAMPLER, PROBE, PROBE_ANSWER};
 use super::stamp;
 

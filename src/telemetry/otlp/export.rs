@@ -15,6 +15,7 @@ use super::settings::{InvalidSetting, Route};
 use crate::host::sync::Mutex;
 
 mod channel;
+mod checked_channel;
 mod client;
 mod metrics;
 mod post;

@@ -17,7 +17,7 @@ use super::subscriber;
 use crate::host::logging;
 use crate::host::sync::{Arc, Mutex, MutexGuard};
 use crate::telemetry::spans::SpansBuilder;
-use crate::telemetry::{Metrics, TARGET, provider, setup_check};
+use crate::telemetry::{Metrics, TARGET, batch, setup_check};
 
 const ENDPOINTS: [&str; 3] = [
     "OTEL_EXPORTER_OTLP_ENDPOINT",
@@ -305,7 +305,7 @@ fn of_services() -> MutexGuard<'static, Option<Exporter>> {
 
 /// Whether the application has called `init` or `tracer_provider`, or has set a global provider.
 fn app_has_tracer_provider() -> bool {
-    Live::exists() || provider::has_own_provider() || setup_check::has_global_provider()
+    Live::exists() || batch::has_own_provider() || setup_check::has_global_provider()
 }
 
 fn app_has_meter_provider() -> bool {

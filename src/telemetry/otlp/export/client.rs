@@ -15,7 +15,8 @@ use tonic::codec::CompressionEncoding::Gzip;
 use tonic::metadata::MetadataMap;
 use tonic::transport::Channel;
 
-use super::channel::{CheckedChannel, Dial};
+use super::channel::Dial;
+use super::checked_channel::CheckedChannel;
 use super::post::{Connector, Post};
 use super::response::{Accepted, ExportResult, Failure, FailureKind, of_grpc};
 use super::split::split;

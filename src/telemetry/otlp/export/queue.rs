@@ -7,7 +7,7 @@ use std::sync::Arc;
 use opentelemetry::{Array, KeyValue, Value};
 use opentelemetry_sdk::trace::SpanData;
 
-use crate::telemetry::provider::Priority;
+use crate::telemetry::batch::Priority;
 
 pub(super) const QUEUE_BYTES_MAX: usize = 8 << 20;
 /// The size limit of one export request: well below the 4 MiB that gRPC servers accept by default.

@@ -22,9 +22,10 @@ use super::{Destination, ExportRuntime};
 use crate::host::sync::{Arc, Condvar, Mutex, PoisonError};
 use crate::raft::types::GroupId;
 use crate::telemetry::ElectionSampler;
+use crate::telemetry::batch::Priority;
 use crate::telemetry::metrics::Drops;
 use crate::telemetry::otlp::settings::Tracing;
-use crate::telemetry::provider::{self, Priority};
+use crate::telemetry::provider;
 
 const QUEUE_FULL: &str = "the export queue is full";
 /// The longest backoff while a flush or the shutdown waits.

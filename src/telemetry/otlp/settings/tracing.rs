@@ -6,7 +6,7 @@ use std::time::Duration;
 use opentelemetry_sdk::trace::{Sampler, SpanLimits};
 
 use super::environment::Environment;
-use crate::telemetry::provider::{ROUTINE_DELAY, URGENT_DELAY};
+use crate::telemetry::batch::{ROUTINE_DELAY, URGENT_DELAY};
 
 const DELAY_MAX: Duration = Duration::from_secs(86_400);
 

@@ -1,6 +1,9 @@
 //! Batches spans for an application's exporter. The SDK's batch processor has one queue and one
 //! delay, so on a busy service an election would wait behind other spans, or be dropped for them.
 
+mod backlog;
+mod priority;
+
 use std::collections::VecDeque;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::thread;
@@ -11,12 +14,12 @@ use opentelemetry_sdk::Resource;
 use opentelemetry_sdk::error::{OTelSdkError, OTelSdkResult};
 use opentelemetry_sdk::trace::{Span, SpanData, SpanExporter, SpanProcessor};
 
-use super::backlog::Backlog;
-use super::priority::{Priority, ROUTINE_DELAY, URGENT_DELAY};
+use self::backlog::Backlog;
+pub(super) use self::priority::{Priority, ROUTINE_DELAY, URGENT_DELAY, has_usage};
+use super::{EXPORT_THREAD, TARGET};
 use crate::host::clock::block_on;
 use crate::host::secrets::without_passwords;
 use crate::host::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError, Weak};
-use crate::telemetry::{EXPORT_THREAD, TARGET};
 
 const FLUSH_LIMIT: Duration = Duration::from_secs(3);
 /// Three times the default timeout of an OTLP exporter.
@@ -83,7 +86,7 @@ pub(crate) fn has_own_provider() -> bool {
 }
 
 /// Describes a failing exporter, without its error text, which may quote credentials.
-pub(in crate::telemetry) fn export_problem() -> Option<String> {
+pub(super) fn export_problem() -> Option<String> {
     let queues = QUEUES.lock().clone();
     let mut queues = queues.iter().filter_map(Weak::upgrade);
     queues.find_map(|queue| queue.state.lock().problem(Instant::now()))
