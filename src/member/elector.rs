@@ -62,6 +62,7 @@ mod campaign;
 pub(crate) mod carrier;
 mod drain;
 mod fence;
+mod fencing_token;
 pub(crate) mod gate;
 mod groups;
 #[cfg(feature = "jobs")]
@@ -99,7 +100,8 @@ pub use autopilot::REMOVE_AFTER;
 pub use builder::{ElectorBuilder, FORMER_LIFE_MAX};
 pub use carrier::{Carrier, CarrierError};
 pub use drain::{DrainDone, DrainError};
-pub use fence::{FENCE_JUMP_MAX, FENCE_WAIT_MAX, Fence, FenceError, FencedResource};
+pub use fence::{FenceError, FencedResource};
+pub use fencing_token::{FENCE_JUMP_MAX, FENCE_WAIT_MAX, Fence};
 pub use gate::{Entered, FenceGate, FenceRefusal, OutdatedFence, Passing};
 pub use groups::balance;
 pub use handover::FAREWELL_MAX;

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use tokio::sync::{RwLock, RwLockReadGuard, RwLockWriteGuard};
 
-use super::{FENCE_WAIT_MAX, Fence, fence};
+use super::{FENCE_WAIT_MAX, Fence, fencing_token};
 use crate::host::debug::debug_in_one_line;
 use admission::{Admission, Pass};
 pub use refusal::{FenceRefusal, OutdatedFence};
@@ -82,7 +82,7 @@ impl<T> FenceGate<T> {
     /// gate accepts.
     #[must_use]
     pub fn for_group(self, cluster: &str, group: &str) -> FenceGate<T> {
-        FenceGate { group_key: Some(fence::group_key(cluster, group)), ..self }
+        FenceGate { group_key: Some(fencing_token::group_key(cluster, group)), ..self }
     }
 
     /// Limits how long a new leader waits for an older one to release the resource, before it gets

@@ -1,7 +1,6 @@
 //! The errors of a fenced transaction.
 
-use super::Fence;
-use crate::member::elector::{BoxError, FenceRefusal, LossCause};
+use crate::member::elector::{BoxError, Fence, FenceRefusal, LossCause};
 use crate::raft::types::error_marker::{Marked, Marker};
 
 pub(super) const NO_TRANSACTION: FenceError = FenceError::Misuse(

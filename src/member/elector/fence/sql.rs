@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::{FENCE_JUMP_MAX, Fence};
+use crate::member::elector::{FENCE_JUMP_MAX, Fence};
 
 /// An SQL condition that holds if `$check` does, and otherwise fails with `$reason` in its error.
 ///

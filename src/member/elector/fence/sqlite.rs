@@ -2,8 +2,8 @@
 
 use super::error::{NO_RESULT, NO_TRANSACTION, mentions};
 use super::resource::Fetch;
-use super::{Fence, FenceError, FencedResource};
-use crate::member::elector::{FenceRefusal, Leadership};
+use super::{FenceError, FencedResource};
+use crate::member::elector::{Fence, FenceRefusal, Leadership};
 
 // Unlike `Fence::BIND_SQL` and `Fence::ENTER_SQL`, these two refuse by changing no row. That works
 // before SQLite 3.38 too, and with a `fetch` that drops the text of errors.
