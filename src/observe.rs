@@ -9,11 +9,13 @@
 //! | `gauges` | the live values that metrics read |
 //! | `status` | the member's answer to an operator |
 //! | `job_table`, `work_state` | the state of jobs and of the work, which those parts show |
+//! | `clock_offset`, `telemetry_status` | values that several of those parts hold |
 //!
 //! It may import `raft` and `host`. The tables `conditions` and `reports` do no I/O.
 //!
 //! Read `observer.rs` first.
 
+mod clock_offset;
 pub mod conditions;
 pub(crate) mod gauges;
 #[cfg_attr(not(feature = "jobs"), allow(dead_code, reason = "such a build only reads the table"))]
@@ -23,4 +25,5 @@ pub(crate) mod observer;
 #[cfg_attr(not(feature = "telemetry"), allow(dead_code, reason = "such a build has no spans"))]
 pub(crate) mod reports;
 pub mod status;
+mod telemetry_status;
 pub(crate) mod work_state;

@@ -9,7 +9,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::observe::observer::ClockOffset;
+use crate::observe::clock_offset::ClockOffset;
 use crate::raft::config::Timing;
 use crate::raft::message::{CallError, Identity, Reason};
 use crate::raft::types::{ClusterId, Millis, NodeId, Time};

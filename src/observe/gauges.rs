@@ -19,7 +19,7 @@ use tokio::sync::watch;
 use crate::host::debug::debug_in_one_line;
 use crate::host::sync::{Arc, Mutex};
 use crate::observe::conditions::{CertificateReport, Condition};
-use crate::observe::status::TelemetryStatus;
+use crate::observe::telemetry_status::TelemetryStatus;
 use crate::raft::event::Role;
 use crate::raft::message::{CallError, Identity};
 use crate::raft::types::{Term, Time, nanos};

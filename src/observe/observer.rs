@@ -19,6 +19,7 @@ pub(crate) mod repeats;
 mod reservation;
 pub(crate) mod sample;
 
+pub use crate::observe::clock_offset::ClockOffset;
 #[doc(no_inline)]
 pub use crate::raft::message::{HandoverReason, STATUS_LEN_MAX};
 pub(crate) use announcements::{
@@ -28,7 +29,6 @@ pub(crate) use collective::Connection;
 pub use collective::{CollectiveState, DiskState, MemberState};
 pub(crate) use command::{UserCommand, UserCommandKind};
 pub use reservation::{Reservation, Reserver};
-pub use sample::ClockOffset;
 pub(crate) use sample::{HeartbeatSample, SampleKind};
 
 /// Receives every event of a node, in order. A closure `FnMut(&Event)` is an observer.

@@ -37,6 +37,7 @@ pub(crate) use order::{NotDone, Order};
 pub use requests::RequestsStatus;
 pub(crate) use withheld::Reader;
 
+pub use crate::observe::telemetry_status::TelemetryStatus;
 use crate::raft::types::{ClusterId, GroupId, NodeId};
 
 /// A member's report on itself and its group.
@@ -249,18 +250,6 @@ pub struct FailureStatus {
     pub ago_ms: u64,
 }
 
-/// Whether a member's elections are exported as traces, and if not, why.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub struct TelemetryStatus {
-    /// Whether they are exported; `None` if the member cannot tell.
-    pub exported: Option<bool>,
-    /// `exported`, `unknown`, or why not: `off`, `no_provider`, `not_sampled`, `exporter`.
-    pub state: String,
-    /// The state as a sentence, with the remedy.
-    pub message: String,
-}
-
 /// An ongoing problem that a member reports, such as a lost quorum, with advice for the operator.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
@@ -313,20 +302,5 @@ impl Status {
     pub fn to_json(&self) -> String {
         // Serializing strings and numbers cannot fail.
         serde_json::to_string(self).unwrap_or_default()
-    }
-}
-
-impl TelemetryStatus {
-    #[cfg(feature = "telemetry")]
-    pub(crate) fn exported(message: &str) -> TelemetryStatus {
-        TelemetryStatus { exported: Some(true), ..Self::not_exported("exported", message) }
-    }
-
-    pub(crate) fn unknown(message: &str) -> TelemetryStatus {
-        TelemetryStatus { exported: None, ..Self::not_exported("unknown", message) }
-    }
-
-    pub(crate) fn not_exported(state: &str, message: impl Into<String>) -> TelemetryStatus {
-        TelemetryStatus { exported: Some(false), state: state.to_owned(), message: message.into() }
     }
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use crate::host::debug::debug_in_one_line;
 use crate::host::sync::{Arc, Mutex};
-use crate::observe::observer::ClockOffset;
+use crate::observe::clock_offset::ClockOffset;
 use crate::raft::types::{NodeId, Time, nanos};
 
 /// The metrics of a node's peers: one [`PeerGauges`] for each, listed by [`Peers::known`].
