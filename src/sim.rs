@@ -80,8 +80,10 @@ mod cluster;
 mod environment;
 mod figures;
 pub mod graph;
+mod host;
 mod log;
 mod member;
+mod options;
 mod parallel;
 mod rng;
 pub mod shrink;
@@ -94,8 +96,8 @@ pub mod swarm;
 #[doc(no_inline)]
 pub use self::check::Violation;
 pub use self::cluster::Cluster;
-pub use self::cluster::host::Death;
 pub use self::figures::Figures;
+pub use self::host::Death;
 pub use self::log::Detail;
 pub use self::parallel::run_parallel;
 #[doc(no_inline)]

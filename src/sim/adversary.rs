@@ -13,14 +13,15 @@ use std::collections::BinaryHeap;
 use std::time::Duration;
 
 mod actions;
+mod chains;
 mod plans;
-pub(crate) mod triggers;
 
-pub use self::triggers::Chains;
+pub use self::chains::Chains;
 
 use self::actions::{Action, Target};
+use self::chains::{ChainCounter, Context};
 use self::plans::Reaction;
-use self::triggers::{ChainCounter, Context, TriggerEvent};
+use super::cluster::triggers::TriggerEvent;
 use super::environment::{Distances, Environment};
 use super::rng::Rng;
 use super::swarm::Report;
@@ -28,7 +29,7 @@ use super::{Cluster, Detail};
 use crate::member::elector::StartWhen;
 use crate::raft::config::Timing;
 use crate::raft::types::{Time, nanos};
-use crate::sim::cluster::options::{DiskOptions, FaultOptions, LinkOptions, UserOptions};
+use crate::sim::options::{DiskOptions, FaultOptions, LinkOptions, UserOptions};
 
 /// Simulates the cluster and the targeted faults that `seed` generates, and reports the first
 /// violation of a safety rule, if any. With [`Detail::All`] the report holds the full log.

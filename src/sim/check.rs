@@ -6,9 +6,9 @@
 use std::fmt;
 use std::time::Duration;
 
-use super::cluster::disk::Disk;
-use super::cluster::host::Host;
-use super::cluster::user::Work;
+use super::host::Host;
+use super::host::disk::Disk;
+use super::host::user::Work;
 use crate::raft::config::Timing;
 use crate::raft::event::{CallId, Role};
 use crate::raft::message::{Instance, Reply, Request};

@@ -2,32 +2,29 @@
 //! and a simulated application.
 
 mod delivery;
-pub(crate) mod disk;
-pub(crate) mod host;
 mod links;
 mod network;
-pub(crate) mod options;
 mod replacement;
 mod schedule;
 mod step;
 mod telemetry;
-pub(crate) mod user;
+pub(crate) mod triggers;
 mod work;
 
 use std::time::Duration;
 
-use self::disk::Disk;
-use self::host::{Death, Host, Paused, Process, StartId};
 use self::network::Network;
-use self::options::{DiskOptions, FaultOptions, LinkOptions, UserOptions};
 use self::schedule::{Schedule, SimEvent};
 use self::telemetry::Telemetry;
-use self::user::User;
-use super::adversary::triggers::TriggerEvent;
+use self::triggers::TriggerEvent;
 use super::check::{Checker, Violation};
 use super::clock::Clock;
+use super::host::disk::Disk;
+use super::host::user::User;
+use super::host::{Death, Host, Paused, Process, StartId};
 use super::log::{Detail, Log};
 use super::member::MemberSettings;
+use super::options::{DiskOptions, FaultOptions, LinkOptions, UserOptions};
 use super::rng::Rng;
 use crate::observe::observer::{Observer, Propagator};
 use crate::raft::config::{Config, Timing};

@@ -24,7 +24,7 @@ use super::{Cluster, Detail};
 use crate::raft::config::Timing;
 use crate::raft::node::{Input, Node};
 use crate::raft::types::{Term, Time};
-use crate::sim::cluster::options::DiskOptions;
+use crate::sim::options::DiskOptions;
 
 mod links;
 mod survey;

@@ -14,7 +14,7 @@ use super::story::{Story, keys, print};
 use super::swarm::{self, Bias};
 use crate::raft::config::Timing;
 use crate::raft::types::Time;
-use crate::sim::cluster::options::{DiskOptions, LinkOptions, UserOptions};
+use crate::sim::options::{DiskOptions, LinkOptions, UserOptions};
 
 mod remove_node;
 

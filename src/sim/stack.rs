@@ -85,12 +85,14 @@ mod observers;
 mod options;
 mod shrink;
 mod simulation;
+mod surroundings;
 mod transport;
 mod user;
 
 pub use self::actions::Actions;
-pub use self::endurance::{Endurance, Surroundings, endure};
+pub use self::endurance::{Endurance, endure};
 pub use self::shrink::{shrink, shrink_operated};
+pub use self::surroundings::Surroundings;
 
 use self::simulation::{Plan, Simulation};
 use super::Detail;

@@ -9,7 +9,7 @@ use crate::raft::node::Input;
 use crate::raft::types::Time;
 use crate::sim::Death;
 use crate::sim::check::arithmetic::majority;
-use crate::sim::cluster::options::LinkOptions;
+use crate::sim::options::LinkOptions;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Action {

@@ -1,7 +1,7 @@
 //! The adversary's reactions to events: known ways to break a lease, and random faults.
 
 use super::actions::{ACTIONS, Action, Target};
-use super::triggers::Trigger;
+use crate::sim::cluster::triggers::Trigger;
 use crate::sim::rng::Rng;
 
 /// When `trigger` occurs on a node, the adversary applies `action` to `target` with this

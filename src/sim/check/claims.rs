@@ -14,7 +14,7 @@ use crate::raft::event::Role;
 use crate::raft::message::{ReplyBody, Request, RequestBody, RequestId};
 use crate::raft::node::Input;
 use crate::raft::types::{NodeId, Term, Time};
-use crate::sim::cluster::host::Host;
+use crate::sim::host::Host;
 
 /// An interval of true time in which a host may act as the exclusive leader of `term`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

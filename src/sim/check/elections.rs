@@ -15,7 +15,7 @@ use crate::raft::message::{
 use crate::raft::node::Input;
 use crate::raft::record::HardState;
 use crate::raft::types::{DiskId, NodeId, Term, Time};
-use crate::sim::cluster::disk::Disk;
+use crate::sim::host::disk::Disk;
 
 /// A term that jumps by more than this is implausible.
 const TERM_JUMP_MAX: u64 = 1 << 32;

@@ -10,7 +10,7 @@ use crate::raft::message::{Reply, ReplyBody, Request, RequestBody};
 use crate::raft::node::Input;
 use crate::raft::record::{HardState, Member, Record, RecordId};
 use crate::raft::types::{DiskId, NodeId, Term};
-use crate::sim::cluster::disk::Disk;
+use crate::sim::host::disk::Disk;
 
 /// The first record, which the bootstrap creates: committed by definition.
 const FIRST: RecordId = RecordId { term: Term(0), index: 0 };

@@ -4,7 +4,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::Cluster;
-use super::host::{Caller, Death, StartId};
 use super::schedule::{Frame, SimEvent};
 use crate::net::wire::{self, decode_reply, decode_request};
 use crate::raft::event::CallId;
@@ -12,6 +11,7 @@ use crate::raft::message::{CallError, Identity, Reply, Request};
 use crate::raft::node::Input;
 use crate::raft::types::{NodeId, TraceContext};
 use crate::sim::check::OutgoingReply;
+use crate::sim::host::{Caller, Death, StartId};
 
 impl Cluster {
     pub(super) fn send_request(&mut self, sender: usize, mut request: Request) {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::Cluster;
-use super::options::{DiskOptions, LinkOptions};
+use crate::sim::options::{DiskOptions, LinkOptions};
 
 impl Cluster {
     /// Cuts the link between the hosts with indices `a` and `b`, in both directions.

@@ -5,8 +5,8 @@
 
 use std::time::Duration;
 
-use super::options::LinkOptions;
 use crate::raft::types::Time;
+use crate::sim::options::LinkOptions;
 use crate::sim::rng::Rng;
 
 /// All links, and which outbound connections are open.

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use super::Cluster;
-use super::host::Death;
 use crate::raft::record::Record;
+use crate::sim::host::Death;
 
 impl Cluster {
     /// Kills any process on the host with index `at`, and replaces its disk with an empty one.

@@ -3,10 +3,10 @@
 use std::cmp::Reverse;
 use std::collections::{BinaryHeap, VecDeque};
 
-use super::host::{Caller, StartId};
 use crate::raft::event::WriteId;
 use crate::raft::message::{CallError, Reply, Request};
 use crate::raft::types::{Term, Time};
+use crate::sim::host::{Caller, StartId};
 
 /// A scheduled event. A `usize` is the index of a host. A `StartId` names one process on it, so
 /// that the event does not reach a restarted one. A `Caller` is a process and the id of its

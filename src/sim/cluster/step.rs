@@ -4,13 +4,13 @@
 //! A `start_id` names one process, so that its events do not reach the next.
 
 use super::Cluster;
-use super::host::{Death, StartId};
 use super::schedule::SimEvent;
+use super::triggers::{self, TriggerEvent};
 use crate::raft::event::Role;
 use crate::raft::node::{Input, Output};
 use crate::raft::types::Time;
-use crate::sim::adversary::triggers::{self, TriggerEvent};
 use crate::sim::check::{Snapshot, Step};
+use crate::sim::host::{Death, StartId};
 
 // ---- time ----
 impl Cluster {

@@ -4,11 +4,11 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use super::host::Caller;
 use crate::observe::observer::{Observer, Propagator};
 use crate::raft::event::Event;
 use crate::raft::message::{Reply, ReplyBody, Request, RequestBody, RequestId};
 use crate::raft::types::{GroupId, NodeId, TraceContext};
+use crate::sim::host::Caller;
 
 trait Tracer: Observer + Propagator {}
 impl<T: Observer + Propagator> Tracer for T {}

@@ -5,11 +5,11 @@
 //! process, so that it is ignored after a restart.
 
 use super::Cluster;
-use super::host::StartId;
 use super::schedule::SimEvent;
-use super::user::Intent;
 use crate::raft::node::{Input, Node};
 use crate::raft::types::{Term, Time};
+use crate::sim::host::StartId;
+use crate::sim::host::user::Intent;
 
 impl Cluster {
     /// Shows the node's current lease to its user and to the checker. Schedules the start or the

@@ -9,8 +9,8 @@ use crate::raft::node::Input;
 use crate::raft::record::RecordId;
 use crate::raft::types::{NodeId, Term, Time};
 use crate::sim::Death;
-use crate::sim::cluster::options::{DiskOptions, FaultOptions, LinkOptions, UserOptions};
 use crate::sim::member::MemberSettings;
+use crate::sim::options::{DiskOptions, FaultOptions, LinkOptions, UserOptions};
 
 /// The configuration of the cluster, which precedes a story's commands.
 #[derive(Debug, Clone, PartialEq, Default)]

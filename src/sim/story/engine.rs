@@ -11,7 +11,7 @@ use crate::raft::node::{Control, Input};
 use crate::raft::record::{HardState, Member, Record, RecordId};
 use crate::raft::types::{ClusterId, DiskId, Incarnation, NameError, NodeId, Term, Time};
 use crate::sim::check::arithmetic::majority;
-use crate::sim::cluster::options::{DiskOptions, FaultOptions, LinkOptions};
+use crate::sim::options::{DiskOptions, FaultOptions, LinkOptions};
 use crate::sim::{Cluster, Death, Detail, Figures};
 
 /// Rules of `src/properties.md` that need a durable vote or record, which volatile storage lacks.

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use crate::sim::cluster::options::{DiskOptions, FaultOptions, LinkOptions};
+use crate::sim::options::{DiskOptions, FaultOptions, LinkOptions};
 
 /// One `key=value`, and the option that it sets.
 #[derive(Debug)]

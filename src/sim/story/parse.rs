@@ -16,7 +16,7 @@ use crate::raft::node::Input;
 use crate::raft::record::MEMBERS_MAX;
 use crate::raft::types::{ClusterId, NodeId, Time, nanos};
 use crate::sim::Death;
-use crate::sim::cluster::options::{DiskOptions, FaultOptions, LinkOptions, UserOptions};
+use crate::sim::options::{DiskOptions, FaultOptions, LinkOptions, UserOptions};
 
 mod control;
 mod inject;

@@ -10,7 +10,7 @@ use crate::raft::config::Timing;
 use crate::raft::record::Record;
 use crate::raft::types::NodeId;
 use crate::sim::check::arithmetic::majority;
-use crate::sim::cluster::options::FaultOptions;
+use crate::sim::options::FaultOptions;
 
 /// For how many election timeouts delayed messages may arrive after `calm`, which ends the faults.
 const STALE_MESSAGE_TIMEOUTS: u32 = 12;

@@ -14,7 +14,7 @@ use crate::raft::node::{Control, Input};
 use crate::raft::record::RecordId;
 use crate::raft::types::Term;
 use crate::sim::Death;
-use crate::sim::cluster::options::UserOptions;
+use crate::sim::options::UserOptions;
 
 /// A script: its setting and its commands, a line each.
 pub(crate) fn script(setting: &Setting, commands: &[Command]) -> String {

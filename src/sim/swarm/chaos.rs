@@ -15,7 +15,7 @@ use crate::raft::node::Input;
 use crate::raft::record::RecordId;
 use crate::raft::types::{NodeId, Term, Time};
 use crate::sim::Death;
-use crate::sim::cluster::options::DiskOptions;
+use crate::sim::options::DiskOptions;
 use crate::sim::rng::Rng;
 use crate::sim::story::command::{
     Command, DiskChange, Edge, Inject, LinkChange, all_edges, micros,

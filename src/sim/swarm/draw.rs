@@ -5,8 +5,8 @@ use std::time::Duration;
 use super::Bias;
 use crate::member::elector::StartWhen;
 use crate::raft::types::{Time, nanos};
-use crate::sim::cluster::options::{LinkOptions, UserOptions};
 use crate::sim::environment::Distances;
+use crate::sim::options::{LinkOptions, UserOptions};
 use crate::sim::rng::Rng;
 use crate::sim::story::command::{Command, Edge, LinkChange, all_edges, micros};
 

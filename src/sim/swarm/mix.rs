@@ -10,8 +10,8 @@ use super::Bias;
 use super::chaos::{ACTIONS, Action, Chaos};
 use super::draw::{distant_links, rate, reading, user};
 use crate::raft::config::Timing;
-use crate::sim::cluster::options::{DiskOptions, FaultOptions, LinkOptions};
 use crate::sim::environment::Environment;
+use crate::sim::options::{DiskOptions, FaultOptions, LinkOptions};
 use crate::sim::rng::Rng;
 use crate::sim::story::command::{
     Command, DiskChange, LinkChange, Misconfigured, Setting, all_edges, micros,

@@ -13,7 +13,7 @@ use crate::raft::message::RequestBody;
 use crate::raft::node::Input;
 use crate::raft::types::Term;
 use crate::sim::Death;
-use crate::sim::cluster::options::{DiskOptions, LinkOptions};
+use crate::sim::options::{DiskOptions, LinkOptions};
 use crate::sim::rng::Rng;
 use crate::sim::story::command::{
     Command, DiskChange, Inject, LinkChange, Require, all_edges, micros,

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::Simulation;
 use crate::sim::rng::Rng;
-use crate::sim::stack::endurance::Surroundings;
+use crate::sim::stack::surroundings::Surroundings;
 
 /// The period of CPU throttling, as in a cgroup's quota.
 const PERIOD: Duration = Duration::from_millis(100);

@@ -6,8 +6,8 @@ use std::time::Duration;
 use super::Parsed;
 use super::tokens::{Tokens, duration, probability};
 use crate::member::elector::StartWhen;
-use crate::sim::cluster::options::UserOptions;
 use crate::sim::member::{MemberSettings, is_election_key};
+use crate::sim::options::UserOptions;
 use crate::sim::story::command::Require;
 use crate::sim::story::keys::{Field, Key, Keyed};
 

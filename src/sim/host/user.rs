@@ -6,10 +6,10 @@
 
 use std::time::Duration;
 
-use super::options::UserOptions;
 use crate::member::elector::StartWhen;
 use crate::raft::promise::Lease;
 use crate::raft::types::{Term, Time};
+use crate::sim::options::UserOptions;
 use crate::sim::rng::Rng;
 
 #[derive(Debug, Clone)]

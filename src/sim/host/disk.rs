@@ -5,13 +5,13 @@
 use std::path::Path;
 use std::time::Duration;
 
-use super::options::DiskOptions;
 use crate::host::storage::file::slot::{self, Owner};
 use crate::raft::config::Config;
 use crate::raft::event::WriteId;
 use crate::raft::node::Persist;
 use crate::raft::record::HardState;
 use crate::raft::types::{DiskId, Incarnation};
+use crate::sim::options::DiskOptions;
 use crate::sim::rng::Rng;
 
 /// The content of a disk that is not in use: a backup, or a disk that was set aside.

@@ -1,9 +1,12 @@
 //! One simulated host: its clock, disk, application and the node's process.
 
+pub(crate) mod disk;
+pub(crate) mod user;
+
 use std::collections::BTreeMap;
 
-use super::disk::Disk;
-use super::user::User;
+use self::disk::Disk;
+use self::user::User;
 use crate::raft::config::Config;
 use crate::raft::event::CallId;
 use crate::raft::message::RequestId;
