@@ -30,7 +30,7 @@ mod request;
 mod sampling;
 mod shares;
 mod spool;
-pub(super) mod stats;
+pub(super) mod worker_states;
 mod workflows;
 
 use std::cell::OnceCell;
@@ -41,14 +41,13 @@ use super::Name;
 
 pub use cascades::Cascades;
 pub(super) use collector::Collector;
-use costs::Cost;
+pub(super) use costs::Cost;
 pub(super) use graph::{Edge, Graph};
-use losses::Loss;
+pub(super) use losses::Loss;
 pub(super) use notes::Notes;
 pub use repeated::RepeatedStep;
 pub use request::{Request, requests};
 pub use shares::Shares;
-pub(super) use stats::{TaskStats, is_same_currency};
 
 /// The longest parent chain that is followed. A corrupt trace may contain a cycle.
 const DEPTH_MAX: usize = 256;

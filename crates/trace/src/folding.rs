@@ -18,7 +18,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::clocks::Stamp;
-use super::explain::{Event, Moment};
+use super::event::Event;
+use super::moment::Moment;
 use super::time::{Band, joined};
 use super::{Clocks, Fact, Name, Record};
 pub(super) use series::Measure;

@@ -11,8 +11,8 @@ use serde::de::DeserializeSeed;
 use serde_json::Deserializer;
 
 use super::agents::{Act, Collector, Notes};
-use super::explain::Moment;
 use super::journal::Journal;
+use super::moment::Moment;
 use super::name::Names;
 use super::place::Place;
 use super::processes::Processes;

@@ -20,7 +20,7 @@ pub mod agents {
     pub use crate::agents::graph::{Edge, Graph, Node};
     pub use crate::agents::losses::Loss;
     pub use crate::agents::notes::Notes;
-    pub use crate::agents::stats::TaskStats;
+    pub use crate::explain::TaskStats;
 }
 
 pub mod explain {

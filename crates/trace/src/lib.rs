@@ -61,6 +61,7 @@ mod check;
 mod clocks;
 #[cfg(feature = "otel-sdk")]
 mod collected_spans;
+mod event;
 mod explain;
 mod fact;
 mod folding;
@@ -71,16 +72,17 @@ pub mod internal;
 mod jobs;
 mod journal;
 mod legacy;
+mod moment;
 mod name;
 mod place;
 mod processes;
 mod render;
-mod replaced;
 mod report;
 mod snapshots;
 mod sorting;
 mod span;
 mod span_reader;
+mod spread;
 mod time;
 mod value;
 
@@ -90,9 +92,9 @@ use std::sync::Arc;
 pub use check::{Alarm, Checker, Judgement, Missing, Outcome, Overall, Proof, Report, Verdict};
 #[cfg(feature = "otel-sdk")]
 pub use collected_spans::to_json;
-pub use explain::Moment;
 pub use fact::{Ballot, Fact, JobAttempt, LogId, Peer, Progress, Role, SignOfLife, Timeout};
 pub use input::{Evidence, Reader};
+pub use moment::Moment;
 pub use name::Name;
 
 use clocks::{Clocks, Offsets};

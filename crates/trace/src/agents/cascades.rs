@@ -8,7 +8,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use super::{Act, Ancestors, Kind, covered};
-use crate::explain::{Moment, spoken};
+use crate::moment::{Moment, spoken};
 use crate::{Name, OrderBy};
 
 const NAMED_MAX: usize = 5;

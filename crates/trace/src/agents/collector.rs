@@ -14,7 +14,7 @@ use super::notes::{NoteCollector, SHORTER};
 use super::sampling::{Sampling, is_sampled};
 use super::workflows::{self, Workflow};
 use super::{Act, DEPTH_MAX, Kind, Link, Notes, conventions, lost_steps, marks};
-use crate::explain::Moment;
+use crate::moment::Moment;
 use crate::name::Names;
 use crate::span::Span;
 use crate::value::Fields;

@@ -111,7 +111,7 @@ impl Cost {
         }
     }
 
-    pub(super) fn of<'a>(acts: impl IntoIterator<Item = &'a Act>) -> Cost {
+    pub(crate) fn of<'a>(acts: impl IntoIterator<Item = &'a Act>) -> Cost {
         let mut cost = Cost::default();
         acts.into_iter().for_each(|act| cost.add(act));
         cost

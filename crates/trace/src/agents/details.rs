@@ -9,7 +9,7 @@ use super::notes::Note;
 use super::request::spent;
 use super::{Act, Kind, Notes, Request};
 use crate::OrderBy;
-use crate::explain::{Moment, spoken};
+use crate::moment::{Moment, spoken};
 
 const LISTED_MAX: usize = 20;
 

@@ -5,7 +5,8 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::fmt::Write as _;
 
 use super::{Act, Ancestors, Cost, Kind, grouping};
-use crate::explain::{Spread, spoken};
+use crate::moment::spoken;
+use crate::spread::Spread;
 use crate::{Name, printable};
 
 const UNKNOWN: &str = "(unknown)";

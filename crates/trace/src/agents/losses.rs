@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 use super::{Act, Kind};
-use crate::explain::Moment;
 use crate::legacy;
+use crate::moment::Moment;
 use crate::name::{Name, Names};
 use crate::span::Span;
 

@@ -70,7 +70,7 @@ impl Act {
         self.marked(LEADER)
     }
 
-    pub(super) fn is_orphan(&self) -> bool {
+    pub(crate) fn is_orphan(&self) -> bool {
         self.marked(ORPHAN).is_some()
     }
 

@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use super::Loss;
 use super::bounded::{Bounded, Dropped, Period, Timed};
-use crate::explain::{Moment, WorkerStates, spoken};
+use super::worker_states::WorkerStates;
+use crate::moment::{Moment, spoken};
 use crate::name::{Name, Names};
 use crate::span::{Attributes, Span, StoredSpan};
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use super::{Act, Kind, Request};
 use crate::Name;
-use crate::explain::{Moment, spoken};
+use crate::moment::{Moment, spoken};
 
 /// An attempt at one step of an agent's task. It failed or lost its leader, and was then retried.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use super::notes::Note;
 use super::{Act, Cost, Kind, grouping};
-use crate::explain::{Moment, spoken};
+use crate::moment::{Moment, spoken};
 use crate::{Name, printable};
 
 /// One job that AI agents worked on, with its operations ([`Act`]s). `Display` gives its timeline.
@@ -88,7 +88,7 @@ impl Request {
         self.worked = shares.working;
     }
 
-    pub(super) fn is_announced(&self) -> bool {
+    pub(crate) fn is_announced(&self) -> bool {
         self.acts.iter().any(|act| act.kind == Kind::Announced)
     }
 
@@ -130,6 +130,23 @@ impl Request {
     #[must_use]
     pub fn unknown_gaps(&self) -> usize {
         takeovers(&self.acts).filter(|(before, _)| !before.iter().any(Act::is_stall)).count()
+    }
+
+    /// Returns the fraction of the task's time without work.
+    pub(crate) fn overhead(&self) -> f64 {
+        let lasted = self.lasted.as_secs_f64();
+        if lasted > 0.0 { (1.0 - self.worked.as_secs_f64() / lasted).max(0.0) } else { 0.0 }
+    }
+
+    /// Returns how long the task stalled at each change of leader, where that is known.
+    pub(crate) fn resumptions(&self) -> impl Iterator<Item = Duration> {
+        takeovers(&self.acts).filter_map(|(before, act)| {
+            let wait = before.iter().rev().find(|act| act.is_stall()).map(|wait| wait.start);
+            // Without a wait span, use the gap, unless a killed leader ran its own step in it.
+            let last = before.iter().max_by_key(|act| act.end).filter(|_| act.detail.is_some());
+            let gap = last.filter(|last| last.kind != Kind::Awarded || last.by != last.about);
+            Some(Moment(act.start).since(Moment(wait.or(gap.map(|last| last.end))?)))
+        })
     }
 }
 

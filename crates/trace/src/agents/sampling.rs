@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, HashSet};
 use std::time::Duration;
 
 use super::{Act, Loss};
-use crate::explain::Moment;
+use crate::moment::Moment;
 use crate::name::{Name, Names};
 use crate::span::Span;
 use crate::value::Fields;

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use super::request::takeovers;
 use super::{Act, Ancestors, Kind, Request, covered};
 use crate::OrderBy;
-use crate::explain::spoken;
+use crate::moment::spoken;
 
 type Interval = (u64, u64);
 

@@ -17,6 +17,7 @@ pub(super) mod signs;
 pub(super) mod slo;
 pub(super) mod stats;
 pub(super) mod stretches;
+pub(super) mod task_stats;
 mod text;
 pub(super) mod words;
 pub(super) mod work;

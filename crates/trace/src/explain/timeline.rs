@@ -7,7 +7,6 @@ pub(super) mod codes;
 pub(super) mod conditions;
 pub(super) mod contact;
 pub(super) mod eras;
-pub(super) mod event;
 pub(super) mod gaps;
 pub(super) mod histories;
 pub(super) mod history;
@@ -18,20 +17,22 @@ pub(super) mod job_gaps;
 pub(super) mod leaderships;
 pub(super) mod lost_runs;
 pub(super) mod members;
-pub(super) mod moment;
 pub(super) mod order;
 pub(super) mod phases;
 pub(super) mod process;
 pub(super) mod range_index;
+mod replaced;
 pub(super) mod requests;
 pub(super) mod runs;
 pub(super) mod series;
-pub(super) mod spread;
 pub(super) mod state;
 pub(super) mod thinned;
 pub(super) mod work;
 
 // For the later stages. Within this one, import from the file, so that a cycle shows.
+pub(super) use crate::event::Event;
+pub(super) use crate::moment::{Moment, iso, spoken};
+pub(super) use crate::spread::{AvailabilityBounds, Spread};
 pub(super) use agent_state::AgentState;
 pub(super) use campaign::{Answer, Campaign, campaigns};
 pub(super) use codes::{
@@ -40,15 +41,13 @@ pub(super) use codes::{
 pub(super) use conditions::Reported;
 pub(super) use contact::PendingRequests;
 pub(super) use eras::Era;
-pub(super) use event::Event;
 pub(super) use gaps::{Gap, REFUSAL_MIN};
 pub(super) use history::History;
 pub(super) use incident::{Incident, IncidentKind};
-pub(super) use intervals::{AvailabilityBounds, Interval, IntervalKind, Outage};
+pub(super) use intervals::{Interval, IntervalKind, Outage};
 pub(super) use job_failures::BACKOFF_MAX;
 pub(super) use lost_runs::LostRuns;
 pub(super) use members::{CLOCK_ERROR, Maintenance, Members, Standby, TIMEOUT_DEFAULT};
-pub(super) use moment::{Moment, iso, spoken};
 pub(super) use phases::{
     DETECTION, ESTABLISHMENT, FORMER_LEASE, TOLERATE_PAUSES, VOTES_ON_DISK, phases, tolerated_since,
 };
@@ -57,6 +56,5 @@ pub(super) use range_index::RangeIndex;
 pub(super) use requests::Serving;
 pub(super) use runs::{End, Run};
 pub(super) use series::STREAK_WITHIN;
-pub(super) use spread::Spread;
 pub(super) use state::states;
 pub(super) use work::{Stretch, Work};

@@ -162,7 +162,7 @@ fn is_trigger(first: &Fault, cause: &Fault) -> bool {
 mod tests {
     use super::*;
     use crate::explain::diagnosis::stretches::Blocker;
-    use crate::explain::timeline::moment::Moment;
+    use crate::moment::Moment;
 
     #[test]
     fn the_cause_is_what_blocks_now_or_else_what_blocked_longest() {

@@ -1,22 +1,11 @@
-//! Collects the states that workers (AI agents outside the cluster) publish as spans.
+//! Derives the state of each worker (an AI agent outside the cluster) at a given time.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use super::impasse::{self, Impasse, StateHistory};
+use crate::agents::worker_states::WorkerStates;
 use crate::explain::timeline::{AgentState, History, Moment};
-use crate::name::Names;
-use crate::span::Span;
 use crate::{Name, OrderBy};
-
-/// Each state with the interval of its repetitions. `None` withdraws the state.
-type Records = BTreeMap<Moment, (Option<Name>, Duration)>;
-
-/// The states that workers have published with `Agent::publish`.
-#[derive(Debug, Clone, Default)]
-pub struct WorkerStates {
-    records: BTreeMap<(Name, Name), Records>, // By agent name and instance.
-}
 
 /// The state that one worker, an agent outside the cluster, had published at a given time.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -32,21 +21,6 @@ pub struct WorkerState {
 }
 
 impl WorkerStates {
-    pub(crate) fn add(&mut self, span: &Span<'_>, names: &mut Names) {
-        let mut name = |key| span.attributes.text(key).map(|text| names.get(text));
-        let Some(worker) = name("gen_ai.agent.name").zip(name("agent.instance")) else { return };
-        let interval = span.attributes.float("agent.status.interval").unwrap_or_default();
-        let record =
-            (name("agent.status"), Duration::try_from_secs_f64(interval).unwrap_or_default());
-        self.records.entry(worker).or_default().insert(Moment(span.start), record);
-    }
-
-    /// Returns the time at which any worker last published its state; `None` if none has.
-    #[must_use]
-    pub fn end(&self) -> Option<Moment> {
-        self.records.values().filter_map(|records| records.keys().next_back()).copied().max()
-    }
-
     /// Returns the state that each worker had last published at the time `at`. Workers republish at
     /// a fixed interval, so `state` is `None` if the record is over two intervals old at `at`. A
     /// worker's final record must also be that recent at `end`, the time at which the input ends,

@@ -14,7 +14,7 @@ use super::lines::{Form, Line};
 use crate::advice::Advice;
 use crate::explain::diagnosis::health::Health;
 use crate::explain::timeline::history::History;
-use crate::explain::timeline::moment::Moment;
+use crate::moment::Moment;
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct Facts {

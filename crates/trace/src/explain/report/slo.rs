@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use toml::de::{DeTable, DeValue};
 
 use super::stats::Stats;
-use crate::agents::{TaskStats, is_same_currency};
+use super::task_stats::{TaskStats, is_same_currency};
 use crate::explain::timeline::{Spread, spoken};
 use crate::printable;
 use crate::time::duration;

@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use crate::agents::{Request, TaskStats};
+use super::task_stats::TaskStats;
+use crate::agents::Request;
 use crate::explain::diagnosis::pauses;
 use crate::explain::timeline::{
     AvailabilityBounds, Era, Event, History, IncidentKind, Interval, IntervalKind, Moment,

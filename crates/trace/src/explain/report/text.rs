@@ -15,7 +15,7 @@ use crate::explain::diagnosis::health::Status;
 use crate::explain::diagnosis::idle_jobs::IdleJob;
 use crate::explain::diagnosis::sign::Sign;
 use crate::explain::timeline::lost_runs::LostRuns;
-use crate::explain::timeline::moment::{Moment, spoken};
+use crate::moment::{Moment, spoken};
 use crate::sorting::OrderBy;
 use hustings::internal::conditions::pause_advice;
 

@@ -7,9 +7,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::codes::Problem;
-use super::event::Event;
-use super::moment::Moment;
+use crate::event::Event;
 use crate::fact::may_discard_vote;
+use crate::moment::Moment;
 use crate::{Ballot, Fact, Name, OrderBy};
 
 /// The most rounds searched, in each direction, for the round of a response.

@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 use std::ops::Deref;
 
-use super::event::Event;
 use super::members::Members;
-use super::moment::Moment;
 use super::process::SILENCE_MAX;
 use super::range_index::RangeIndex;
+use crate::event::Event;
 use crate::fact::ConditionDetails;
+use crate::moment::Moment;
 use crate::{Fact, Name, Role};
 use hustings::internal::conditions::{CAUSE_FOLLOWER_DISK, ConditionKind, Severity};
 

@@ -8,8 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::codes::{Problem, Reason, Trigger};
-use super::event::Event;
-use super::moment::Moment;
+use crate::event::Event;
+use crate::moment::Moment;
 use crate::{Ballot, Fact, Name};
 
 impl Fact {

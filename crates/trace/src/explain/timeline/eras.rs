@@ -4,13 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::codes::{Reason, Trigger};
-use super::event::Event;
 use super::members::Members;
-use super::moment::Moment;
 use super::process::Process;
 use super::runs::{End, Run, Runs};
 use super::thinned::ThinnedLoop;
+use crate::event::Event;
 use crate::legacy::{CommandStatus, is_death};
+use crate::moment::Moment;
 use crate::{Ballot, Fact, Name, Role};
 
 /// One leadership: a term that had a leader.

@@ -9,12 +9,12 @@ use super::eras::Era;
 use super::job_failures::FailingJob;
 use super::leaderships::Leaderships;
 use super::members::{CLOCK_ERROR, Members};
-use super::moment::Moment;
 use super::process::SILENCE_MAX;
 use super::requests::{self, Serving};
 use super::runs::{End, Run};
 use super::series::{PAIR_WITHIN, STREAK_WITHIN};
 use super::work::{Stretch, Work};
+use crate::moment::Moment;
 use crate::{Name, OrderBy};
 
 /// A leader that refuses requests for this long has a fault. One failed check costs less.

@@ -6,15 +6,14 @@ use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 
 use super::history::History;
-use super::moment::Moment;
 use super::order::{arrange, correct_times, corrected};
+use super::replaced;
 use super::thinned::cut_ranges;
 use crate::clocks::Stamp;
 use crate::folding::Kept;
+use crate::moment::Moment;
 use crate::time::Band;
-use crate::{
-    Clocks, Evidence, Fact, Flaw, Name, Offsets, Reader, Record, Role, Source, Who, replaced,
-};
+use crate::{Clocks, Evidence, Fact, Flaw, Name, Offsets, Reader, Record, Role, Source, Who};
 use window::{Margin, Window};
 
 /// The most records kept per group, apart from routine ones. A thousand elections of five members

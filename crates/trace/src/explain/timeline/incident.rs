@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::codes::{Reason, Trigger};
 use super::leaderships::Leaderships;
 use super::members::{CLOCK_ERROR, Members};
-use super::moment::Moment;
+use crate::moment::Moment;
 use crate::{Fact, Name, OrderBy, Role};
 use hustings::internal::conditions::ConditionKind::StorageFailed;
 

@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use super::eras::Era;
-use super::event::Event;
 use super::incident::{Incident, IncidentKind};
 use super::leaderships::Leaderships;
 use super::members::CLOCK_ERROR;
-use super::moment::Moment;
+use crate::event::Event;
+use crate::moment::Moment;
 use crate::{Ballot, Fact};
 
 /// A stretch of time in which a group was led, leaderless or unobserved.
@@ -49,35 +49,6 @@ pub struct Outage {
     pub has_beginning: bool,
     /// Whether a leader followed.
     pub is_over: bool,
-}
-
-/// Bounds on the time with a leader and with work, where the records do not show it exactly.
-#[derive(Debug, Clone, Default)]
-pub(crate) struct AvailabilityBounds {
-    /// The lower bound of each outage, including an ongoing one.
-    pub(crate) outages_min: Vec<Duration>,
-    /// The upper bound so far on an outage that is ongoing.
-    pub(crate) ongoing: Option<Duration>,
-    /// The time in which it is unknown whether there was a leader.
-    pub(crate) unobserved: Duration,
-    /// The part of `unobserved` in which a leader could have fitted between two signs of life.
-    pub(crate) perhaps_led: Duration,
-    /// The time in which it is unknown whether work ran.
-    pub(crate) work_unobserved: Duration,
-    /// The most of `work_unobserved` for which work can have run.
-    pub(crate) perhaps_worked: Duration,
-    /// The time in which there was a leader, but its records of the work are missing.
-    pub(crate) unrecorded: Duration,
-    /// The time at the beginning, before the leader's first sign of life.
-    pub(crate) opening: Duration,
-    /// Whether a gap in the work is ongoing. False if all members have shut down.
-    pub(crate) has_ongoing_gap: bool,
-    /// Whether the records end right after the first election.
-    pub(crate) is_start_only: bool,
-    /// Whether records were left out, because there were too many.
-    pub(crate) is_truncated: bool,
-    /// The upper bound of each stall that cost a leader its lease.
-    pub(crate) pauses: Vec<Duration>,
 }
 
 impl Interval {

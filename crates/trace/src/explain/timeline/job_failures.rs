@@ -10,12 +10,12 @@ use std::time::Duration;
 
 use super::codes::{OrderAction, Wait};
 use super::conditions::Reported;
-use super::event::Event;
 use super::leaderships::Leaderships;
 use super::members::CLOCK_ERROR;
-use super::moment::Moment;
 use super::runs::{End, Run};
 use super::series::{PAIR_WITHIN, STREAK_WITHIN};
+use crate::event::Event;
+use crate::moment::Moment;
 use crate::{Fact, JobAttempt, Name, OrderBy, Role, SignOfLife};
 use hustings::internal::conditions::ConditionKind::{
     self, JobFailing, JobGaveUp, JobOverdue, StorageSlow, WorkStuck,

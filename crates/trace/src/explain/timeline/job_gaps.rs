@@ -6,11 +6,11 @@ use std::time::Duration;
 use super::gaps::Gap;
 use super::job_failures::{FailingJob, Sequel};
 use super::leaderships::Leaderships;
-use super::moment::Moment;
 use super::range_index::RangeIndex;
 use super::runs::End;
 use super::series::{PAIR_WITHIN, STREAK_WITHIN};
 use super::work::Work;
+use crate::moment::Moment;
 use crate::{Name, OrderBy};
 use hustings::internal::conditions::ConditionKind::{JobUndeclared, WorkSilent};
 

@@ -2,9 +2,9 @@
 
 use super::conditions::Conditions;
 use super::eras::Era;
-use super::event::Event;
 use super::members::Members;
-use super::moment::Moment;
+use crate::event::Event;
+use crate::moment::Moment;
 
 /// The ordered events of a group, with its members and the terms that had a leader.
 #[derive(Clone, Copy)]

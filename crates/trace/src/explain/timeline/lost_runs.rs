@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::codes::JobOutcome;
-use super::event::Event;
-use super::moment::Moment;
+use crate::event::Event;
+use crate::moment::Moment;
 use crate::{Fact, Name, OrderBy};
 
 #[derive(Debug, Clone, PartialEq, Eq)]

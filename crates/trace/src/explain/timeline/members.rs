@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use super::codes::{Problem, Reason};
 use super::contact::tolerated_refusals;
-use super::event::Event;
-use super::moment::Moment;
 use super::process::{Process, SILENCE_MAX};
 use super::range_index::RangeIndex;
 use super::thinned::ThinnedLoop;
+use crate::event::Event;
+use crate::moment::Moment;
 use crate::{Fact, LogId, Name, Role, SignOfLife};
 
 /// The smallest election timeout, where the evidence shows none.

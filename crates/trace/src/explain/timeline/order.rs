@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::event::Event;
-use super::moment::Moment;
 use crate::clocks::Stamp;
+use crate::event::Event;
+use crate::moment::Moment;
 use crate::{Clocks, Fact, Name, Record};
 
 /// Returns the corrected time of a record, if it has a time.

@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use super::campaign::campaigns;
 use super::codes::Trigger;
-use super::event::Event;
 use super::history::History;
 use super::incident::{Incident, IncidentKind};
 use super::intervals::IntervalKind;
-use super::moment::Moment;
+use crate::event::Event;
+use crate::moment::Moment;
 use crate::{Ballot, Fact, Name};
 
 pub(crate) const DETECTION: &str = "detection";

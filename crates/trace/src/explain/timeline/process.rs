@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::codes::{Problem, Reason};
-use super::event::Event;
-use super::moment::Moment;
 use super::thinned::ThinnedLoop;
+use crate::event::Event;
+use crate::moment::Moment;
 use crate::{Fact, Name, Role};
 use hustings::internal::conditions::CAUSE_REPLACED_DISK;
 

@@ -1,6 +1,6 @@
 //! Finds the items of a list whose times meet a range, without reading the whole list.
 
-use super::moment::Moment;
+use crate::moment::Moment;
 
 /// An interval tree over the positions of a list. The ranges may overlap, and be in any order.
 #[derive(Debug, Default)]

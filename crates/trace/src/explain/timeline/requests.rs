@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use super::codes::{OrderAction, Reason, RequestsState};
 use super::eras::Era;
-use super::event::Event;
 use super::leaderships::Leaderships;
-use super::moment::Moment;
 use super::runs::LOOP_PERIOD_MAX;
 use super::thinned::ThinnedLoop;
+use crate::event::Event;
+use crate::moment::Moment;
 use crate::{Fact, Name};
 use hustings::internal::conditions::REQUESTS_JOB;
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::codes::{JobOutcome, Reason};
 use super::members::CLOCK_ERROR;
-use super::moment::Moment;
+use crate::moment::Moment;
 use crate::{Fact, JobAttempt, Name, Progress, Role, SignOfLife};
 use hustings::internal::conditions::ConditionKind::{LeadsWithoutWork, WorkStalled};
 

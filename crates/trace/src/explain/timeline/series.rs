@@ -6,8 +6,8 @@
 
 use std::time::Duration;
 
-use super::moment::Moment;
 use super::runs::{End, Run};
+use crate::moment::Moment;
 
 /// Two failures belong together if the work ran no longer than this between them.
 pub(crate) const PAIR_WITHIN: Duration = Duration::from_secs(15);

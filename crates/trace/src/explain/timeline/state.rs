@@ -6,10 +6,10 @@ use serde_json::{Value, json};
 
 use super::agent_state::AgentState;
 use super::eras::Era;
-use super::event::Event;
 use super::history::History;
-use super::moment::{Moment, iso};
 use super::runs::End;
+use crate::event::Event;
+use crate::moment::{Moment, iso};
 use crate::{Ballot, Fact, Name, Role};
 
 /// A member's state at a given time, as far as its records show.

@@ -1,8 +1,8 @@
 //! Reads the *thinned* ranges, in which a journal has replaced repeated records with one marker at
 //! the range's end. In a *steady* range nothing changed. Any other is the middle of a loop.
 
-use super::event::Event;
-use super::moment::Moment;
+use crate::event::Event;
+use crate::moment::Moment;
 use crate::{Fact, Progress};
 
 /// The omitted part of a loop of failures, elections or restarts in one member's journal.

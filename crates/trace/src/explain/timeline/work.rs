@@ -4,17 +4,17 @@ use std::time::Duration;
 
 use super::codes::{JobOutcome, RequestsState};
 use super::eras::Era;
-use super::event::Event;
 use super::intervals::{Interval, IntervalKind};
 use super::job_failures::FailingJob;
 use super::leaderships::Leaderships;
 use super::members::Members;
-use super::moment::Moment;
 use super::requests::{self, Serving};
 use super::runs::{End, Run};
 use super::series::{PAIR_WITHIN, Proof, STREAK_WITHIN, unproven};
 use super::thinned::ThinnedLoop;
 use crate::Fact;
+use crate::event::Event;
+use crate::moment::Moment;
 
 /// The state of the work. `prevailing` relies on the order of the variants.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

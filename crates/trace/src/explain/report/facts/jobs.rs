@@ -10,7 +10,7 @@ use crate::explain::report::words::{grouped, short_list};
 use crate::explain::timeline::codes::JobOutcome;
 use crate::explain::timeline::history::History;
 use crate::explain::timeline::lost_runs::LostRuns;
-use crate::explain::timeline::moment::{Moment, iso};
+use crate::moment::{Moment, iso};
 use crate::name::plain;
 use crate::sorting::OrderBy;
 use crate::{Fact, Name, printable};

@@ -7,7 +7,7 @@ use crate::advice::Advice;
 use crate::explain::diagnosis::ranking::JUST_NOW;
 use crate::explain::report::words::{grouped, list};
 use crate::explain::timeline::history::History;
-use crate::explain::timeline::moment::{Moment, iso};
+use crate::moment::{Moment, iso};
 use crate::{Fact, Name};
 
 const REMEDY: &str = "give the call that blocked a timeout of its own. If the work only needs longer, \

@@ -6,11 +6,11 @@ use std::time::Duration;
 use serde_json::json;
 
 use super::{Line, Row, Table, when};
+use crate::event::Event;
 use crate::explain::report::words::{grouped, short_list};
 use crate::explain::timeline::codes::Problem;
-use crate::explain::timeline::event::Event;
 use crate::explain::timeline::history::History;
-use crate::explain::timeline::moment::{Moment, iso};
+use crate::moment::{Moment, iso};
 use crate::name::plain;
 use crate::sorting::OrderBy;
 use crate::{Fact, Name};

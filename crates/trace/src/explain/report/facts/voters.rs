@@ -13,8 +13,8 @@ use crate::explain::report::remedies::undrain;
 use crate::explain::report::words::{grouped, short_list};
 use crate::explain::timeline::codes::Problem;
 use crate::explain::timeline::history::History;
-use crate::explain::timeline::moment::{Moment, iso};
 use crate::explain::timeline::process::SILENCE_MAX;
+use crate::moment::{Moment, iso};
 use crate::name::plain;
 use crate::{Fact, Name, Peer, printable};
 use hustings::internal::conditions::ConditionKind::{

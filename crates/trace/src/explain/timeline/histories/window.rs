@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use crate::clocks::Stamp;
-use crate::explain::timeline::moment::Moment;
+use crate::moment::Moment;
 use crate::{Clocks, Record, Who};
 
 /// The most records in the margin: more than a day's of three idle members.

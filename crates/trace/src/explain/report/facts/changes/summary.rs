@@ -10,7 +10,7 @@ use crate::Name;
 use crate::explain::diagnosis::ranking::JUST_NOW;
 use crate::explain::report::words::{grouped, short_list};
 use crate::explain::timeline::history::History;
-use crate::explain::timeline::moment::Moment;
+use crate::moment::Moment;
 use crate::sorting::OrderBy;
 
 /// The most entries before the other changes are counted.

@@ -5,10 +5,9 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use super::request::takeovers;
-use super::{Act, Cost, Kind, Loss, Request};
 use crate::Name;
-use crate::explain::{History, Moment, Spread};
+use crate::agents::{Act, Cost, Kind, Loss, Request};
+use crate::explain::timeline::{History, Moment, Spread};
 
 /// The time allowed for exporting spans. A leader's last ones may be lost with its process.
 const EXPORT_DELAY: Duration = Duration::from_secs(5);
@@ -208,7 +207,7 @@ fn add_usage<T>(spread: &mut Spread<T>, amount: f64, is_lower_bound: bool) {
 }
 
 /// Whether two spellings, such as `eur` and `€`, name one currency.
-pub(crate) fn is_same_currency(one: &str, other: &str) -> bool {
+pub(super) fn is_same_currency(one: &str, other: &str) -> bool {
     fn code(currency: &str) -> &str {
         match currency.trim() {
             "€" => "EUR",
@@ -218,22 +217,4 @@ pub(crate) fn is_same_currency(one: &str, other: &str) -> bool {
         }
     }
     code(one).eq_ignore_ascii_case(code(other))
-}
-
-impl Request {
-    fn overhead(&self) -> f64 {
-        let lasted = self.lasted.as_secs_f64();
-        if lasted > 0.0 { (1.0 - self.worked.as_secs_f64() / lasted).max(0.0) } else { 0.0 }
-    }
-
-    /// Returns how long the task stalled at each change of leader, where that is known.
-    fn resumptions(&self) -> impl Iterator<Item = Duration> {
-        takeovers(&self.acts).filter_map(|(before, act)| {
-            let wait = before.iter().rev().find(|act| act.is_stall()).map(|wait| wait.start);
-            // Without a wait span, use the gap, unless a killed leader ran its own step in it.
-            let last = before.iter().max_by_key(|act| act.end).filter(|_| act.detail.is_some());
-            let gap = last.filter(|last| last.kind != Kind::Awarded || last.by != last.about);
-            Some(Moment(act.start).since(Moment(wait.or(gap.map(|last| last.end))?)))
-        })
-    }
 }

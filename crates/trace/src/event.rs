@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde_json::{Value, json};
 
-use super::moment::Moment;
+use crate::moment::Moment;
 use crate::{Fact, Name, Record};
 
 /// A record with its time, corrected for clock offsets.

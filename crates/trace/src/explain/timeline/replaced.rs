@@ -1,7 +1,8 @@
 //! Finds the clusters that a newer one of the same name has replaced, after a recovery or a new
 //! bootstrap. Two clusters that run side by side replace nothing.
 
-use super::explain::{History, Moment};
+use super::history::History;
+use crate::moment::Moment;
 
 /// Marks each replaced history, and moves it behind the others.
 pub(super) fn mark(histories: &mut [History]) {
@@ -41,6 +42,6 @@ fn takeover(former: &History, newer: &History) -> Option<Moment> {
 /// Splits `main (founding HASH, staging)`, which `processes.rs` has made, into `main` and the
 /// deployment environment.
 fn split_name(group: &str) -> (&str, Option<&str>) {
-    let (name, founding) = super::split_founding(group);
+    let (name, founding) = crate::split_founding(group);
     (name, founding.and_then(|it| it.split_once(", ")).map(|(_, environment)| environment))
 }

@@ -6,8 +6,6 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use super::intervals::AvailabilityBounds;
-
 /// A distribution of samples: durations, fractions, token counts or prices.
 #[derive(Debug, Clone)]
 pub struct Spread<T = Duration> {
@@ -22,6 +20,35 @@ pub struct Spread<T = Duration> {
     pub(crate) task_usage: Vec<(f64, bool)>,
     /// Set in `Edge::took`, if lost work may have made further calls.
     pub(crate) may_lack_calls: bool,
+}
+
+/// Bounds on the time with a leader and with work, where the records do not show it exactly.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct AvailabilityBounds {
+    /// The lower bound of each outage, including an ongoing one.
+    pub(crate) outages_min: Vec<Duration>,
+    /// The upper bound so far on an outage that is ongoing.
+    pub(crate) ongoing: Option<Duration>,
+    /// The time in which it is unknown whether there was a leader.
+    pub(crate) unobserved: Duration,
+    /// The part of `unobserved` in which a leader could have fitted between two signs of life.
+    pub(crate) perhaps_led: Duration,
+    /// The time in which it is unknown whether work ran.
+    pub(crate) work_unobserved: Duration,
+    /// The most of `work_unobserved` for which work can have run.
+    pub(crate) perhaps_worked: Duration,
+    /// The time in which there was a leader, but its records of the work are missing.
+    pub(crate) unrecorded: Duration,
+    /// The time at the beginning, before the leader's first sign of life.
+    pub(crate) opening: Duration,
+    /// Whether a gap in the work is ongoing. False if all members have shut down.
+    pub(crate) has_ongoing_gap: bool,
+    /// Whether the records end right after the first election.
+    pub(crate) is_start_only: bool,
+    /// Whether records were left out, because there were too many.
+    pub(crate) is_truncated: bool,
+    /// The upper bound of each stall that cost a leader its lease.
+    pub(crate) pauses: Vec<Duration>,
 }
 
 impl<T> Default for Spread<T> {
