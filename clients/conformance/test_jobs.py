@@ -4,7 +4,6 @@ Each attempt opens its own control connection, and runs until it is told to `ret
 A job that is declared with an `error` fails at once instead.
 """
 
-import contextlib
 import json
 import signal
 import sys
@@ -13,14 +12,13 @@ import pytest
 
 from harness import DRIVERS, LONG_LEASE, Lines, wait_until
 from test_records import journal, recorded
-from test_scripted import GRANT, LEADING, RENEW, TOO_OLD, refusal
+from test_scripted import GRANT, LEADING, RENEW, refusal
 
 COMMANDS = {
     "node": ["node", str(DRIVERS / "node_jobs.mjs")],
     "python": [sys.executable, str(DRIVERS / "python_jobs.py"), "async"],
     "blocking": [sys.executable, str(DRIVERS / "python_jobs.py"), "blocking"],
 }
-FEATURES = ["blocker", "deferred_stop", "late", "sleep"]
 IDLE = {"v": 1, "state": "idle"}
 REPORT = {"name": "report", "schedule": "1s"}
 YEARLY = {"name": "report", "schedule": "@yearly", "retry_for": 3600}
@@ -62,7 +60,7 @@ def accept_jobs(lab, listener):
 
 def accept_and_grant(lab, listener):
     member = accept_jobs(lab, listener)
-    member.send(GRANT | {"features": FEATURES})
+    member.send(GRANT)
     assert member.receive() == RENEW
     return member
 
@@ -114,42 +112,26 @@ def test_a_member_that_does_not_lead_refuses_an_invalid_job(lab, start):
     assert '"Europe/Atlantis" is unknown' in raised["message"]
 
 
-def test_an_old_member_is_an_error_at_start(lab, start, listener):
+def test_a_declaration_that_the_member_cannot_read_is_an_error_with_its_message(lab, start, listener):
     driver = start(listener.getsockname(), REPORT | {"timeout": 1.5, "attempts": 5, "retry_for": 2})
     member = Lines(lab.keep(listener.accept()[0]))
     limits = {"timeout_ms": 1500, "attempts": 5, "retry_for_ms": 2000}
     assert member.receive() == {"v": 1, "op": "job", **REPORT, **limits}
 
     member.send(refusal("invalid_request"))
-    assert TOO_OLD in driver.expect("raised")["message"]
+    assert "the remedy" in driver.expect("raised")["message"]
 
 
-@pytest.mark.parametrize("named", [{}, {"features": FEATURES[1:]}], ids=["none", "some"])
-def test_a_grant_that_lacks_features_starts_no_job(lab, start, listener, named):
-    driver = start(listener.getsockname(), REPORT)
-    member = accept_jobs(lab, listener)
-
-    member.send(GRANT | named | {"start": [order(1)]})
-    assert member.receive() != RENEW
-
-    def is_reported():
-        with contextlib.suppress(TimeoutError):
-            return TOO_OLD in driver.receive(0.05)["message"]
-        # A call that runs in the background logs its error.
-        return TOO_OLD in lab.logs()
-
-    wait_until(is_reported, "the call has failed")
-
-
-def test_a_member_that_was_rolled_back_is_tried_again(lab, start, listener):
+@pytest.mark.parametrize("error", ["invalid_job", "invalid_request"])
+def test_jobs_that_were_accepted_once_are_declared_again(lab, start, listener, error):
     start(listener.getsockname(), REPORT)
     accept_and_grant(lab, listener).socket.close()
 
-    while TOO_OLD not in lab.logs():
-        old = Lines(lab.keep(listener.accept()[0]))
-        assert old.receive()["op"] == "job"
-        old.send(refusal("invalid_request"))
-        assert old.receive() is None
+    while "the remedy" not in lab.logs():
+        member = Lines(lab.keep(listener.accept()[0]))
+        assert member.receive()["op"] == "job"
+        member.send(refusal(error))
+        assert member.receive() is None
     accept_and_grant(lab, listener)
 
 

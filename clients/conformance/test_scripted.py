@@ -17,7 +17,6 @@ GRANT = LEADING | {
     "traceparent": None,
     "drain_limit_ms": 60_000,
 }
-TOO_OLD = "the member is older than 0.1.8: upgrade its `hustings` program"
 
 
 @pytest.fixture
@@ -98,8 +97,9 @@ def test_a_fence_above_2_to_the_53_is_exact_or_refused(driver, member):
     assert event.get("fence") == 2**53 + 1 or event.get("kind") == "REFUSED"
 
 
-def test_a_lasting_refusal_is_an_error_with_the_member_s_message(driver, member):
-    member.send(refusal("unsupported_version"))
+@pytest.mark.parametrize("error", ["unsupported_version", "invalid_request"])
+def test_a_lasting_refusal_is_an_error_with_the_member_s_message(driver, member, error):
+    member.send(refusal(error))
     raised = driver.expect("raised")
     assert raised["kind"] == "REFUSED" and "the remedy" in raised["message"]
 
@@ -133,7 +133,7 @@ def test_another_program_s_socket_is_an_error(driver, member):
     assert driver.expect("raised")["kind"] == "REFUSED"
 
 
-def test_a_member_that_refuses_a_renewal_is_too_old(driver, member):
+def test_a_refused_renewal_is_logged_and_ends_only_that_leadership(lab, listener, driver, member):
     member.send(GRANT)
     driver.started()
     assert member.receive() == RENEW
@@ -141,5 +141,7 @@ def test_a_member_that_refuses_a_renewal_is_too_old(driver, member):
     member.send(refusal("invalid_request"))
     assert driver.ask("sleep", 3600) is False and driver.ask("confirm") is False
     driver.tell("return")
-    raised = driver.expect("raised")
-    assert raised["kind"] == "REFUSED" and TOO_OLD in raised["message"]
+
+    accept_lead(lab, listener).send(GRANT | {"fence": 8})
+    assert driver.started() == 8
+    assert "the remedy" in lab.logs()

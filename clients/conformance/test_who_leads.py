@@ -49,14 +49,14 @@ def test_an_absent_member_is_an_error(lab, command):
     assert "Check that it runs" in lab.logs()
 
 
-def test_an_old_member_is_an_error(lab, command):
-    listener = lab.listen("old")
+def test_a_refusal_is_an_error_with_the_member_s_message(lab, command):
+    listener = lab.listen("scripted")
     asker = ask(lab, command, listener.getsockname())
     member = Lines(lab.keep(listener.accept()[0]))
     assert member.receive() == {"v": 1, "op": "leader"}
     member.send({"v": 1, "state": "refused", "error": "invalid_request", "message": "unknown op"})
     assert asker.wait(TIMEOUT) == 1
-    assert "older than 0.1.8: upgrade" in lab.logs()
+    assert "unknown op" in lab.logs()
 
 
 def test_the_command_of_a_plain_run_is_the_leader(lab, command):

@@ -128,6 +128,14 @@ ACCEPTED = [
     ),
 ]
 
+# Released conformance tests that play a member older than the release, which no package supports.
+RETIRED_TESTS = [
+    "test_an_old_member_is_an_error",
+    "test_a_grant_that_lacks_features_starts_no_job",
+    "test_a_member_that_was_rolled_back_is_tried_again",
+    "test_a_member_that_refuses_a_renewal_is_too_old",
+]
+
 
 def accepted(check: Check, program: str | None = None) -> list[Accepted]:
     return [it for it in ACCEPTED if it.check is check and program in (None, it.program)]

@@ -10,7 +10,7 @@ import sys
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from accepted import Check, accepted, upgrade_files
+from accepted import RETIRED_TESTS, Check, accepted, upgrade_files
 
 ROOT = Path(__file__).resolve().parents[2]
 RELEASED_TREE = Path(os.environ["RELEASED_TREE"])
@@ -27,7 +27,8 @@ def test_these_packages_work_on_the_released_member(tmp_path):
     suite = copy_suite(tmp_path, ROOT)
     member = Path(os.environ["HUSTINGS_RELEASED"], "hustings")
     # The member's tests use no package.
-    check_suite(Check.OLD_MEMBER, suite, member, ["--ignore=test_member.py"])
+    chosen = ["--ignore=test_member.py", "-k", " and ".join(f"not {it}" for it in RETIRED_TESTS)]
+    check_suite(Check.OLD_MEMBER, suite, member, chosen)
 
 
 def copy_suite(folder, packages):

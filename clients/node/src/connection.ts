@@ -7,7 +7,6 @@ import { CLOCK_LAG_MAX, now } from "./clock.js";
 import { HustingsError } from "./errors.js";
 import type { Job } from "./job.js";
 import { Lease, testClocks, TIMER_MAX } from "./lease.js";
-import { TOO_OLD } from "./member.js";
 import * as protocol from "./protocol.js";
 
 /** After this process was blocked, the member gets this long to confirm the lease. */
@@ -35,8 +34,6 @@ export class Connection {
   readonly granted = this.#outcome.promise;
   /** The member has accepted all jobs, and was asked for leadership. */
   hasAskedToLead = false;
-  /** The member has accepted any jobs, and has then shown that it lacks a part of the protocol. */
-  isTooOld = false;
   readonly #path: string;
   readonly #socket: Socket;
   #lease: Lease | undefined;
@@ -45,7 +42,6 @@ export class Connection {
   readonly #sent: number[] = [];
   /** The jobs that the member has yet to accept. */
   readonly #undeclared: Job[];
-  readonly #hasJobs: boolean;
   readonly #endings: protocol.Ending[] = [];
   #mustSendStop = false;
   /** The end of the lease, or of the grace. */
@@ -55,7 +51,6 @@ export class Connection {
   constructor(path: string, jobs: readonly Job[]) {
     this.#path = path;
     this.#undeclared = [...jobs];
-    this.#hasJobs = jobs.length > 0;
     // `onread` takes half the CPU time of a stream's "data" events.
     const [buffer, decoder] = [Buffer.alloc(4096), new StringDecoder()];
     const callback = (length: number) => {
@@ -163,20 +158,14 @@ export class Connection {
   #take(answer: protocol.Answer): void {
     const state = protocol.text(answer, "state");
     const [job] = this.#undeclared;
-    if (this.#showsOldMember(answer)) {
-      this.isTooOld = true;
-      this.#outcome.reject(new HustingsError("REFUSED", TOO_OLD));
-      this.#end(TOO_OLD);
-    } else if (state === "leading") {
+    if (state === "leading") {
       this.#extend(answer);
     } else if (job && state === "idle") {
       this.#undeclared.shift();
       this.#sent.shift();
       this.#declareOrLead();
-    } else if (!this.hasAskedToLead && answer.error === "invalid_job") {
+    } else if (!this.hasAskedToLead && (answer.error === "invalid_job" || answer.error === "invalid_request")) {
       this.#outcome.resolve({ cause: protocol.text(answer, "message"), refusesJobs: true });
-    } else if (!this.hasAskedToLead && answer.error === "invalid_request") {
-      this.#outcome.resolve({ cause: TOO_OLD, refusesJobs: true });
     } else if (state === "refused") {
       const cause = `the member refuses this client: ${protocol.text(answer, "message")}`;
       const isTemporary = answer.error === "shutting_down" || answer.error === "too_many_clients";
@@ -185,14 +174,6 @@ export class Connection {
     } else {
       this.#end(`the member answered "${state}"`);
     }
-  }
-
-  #showsOldMember(answer: protocol.Answer): boolean {
-    if (answer.state !== "leading") return this.hasAskedToLead && answer.error === "invalid_request";
-
-    // Without jobs, the grant of 0.1.8 names no features.
-    const isGrantForJobs = this.#lease === undefined && this.#hasJobs;
-    return isGrantForJobs && !protocol.hasFeatures(answer);
   }
 
   #extend(answer: protocol.Answer): void {

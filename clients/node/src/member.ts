@@ -10,7 +10,6 @@ export const REMEDY =
   "it and set HUSTINGS_SOCKET to that path. To run tests or a development server without a " +
   "member, set HUSTINGS_LEAD=never or HUSTINGS_LEAD=always";
 export const PERMISSION_REMEDY = "Run as the member's user, or give the member --socket-mode";
-export const TOO_OLD = "the member is older than 0.1.8: upgrade its `hustings` program to this package's release";
 
 export type Mode = "always" | "never";
 

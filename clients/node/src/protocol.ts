@@ -9,9 +9,6 @@ const ERROR_CHARS_MAX = 256;
 /** A name or a schedule that is cut to this length fits a line, and is still refused as too long. */
 const TEXT_CHARS_MAX = 300;
 
-/** The optional parts of the protocol that this package uses. Each member since 0.1.8 has them. */
-export const FEATURES = ["blocker", "deferred_stop", "late", "sleep"];
-
 export const LEAD = '{"v":1,"op":"lead"}\n';
 export const LEADER = '{"v":1,"op":"leader"}\n';
 
@@ -83,10 +80,6 @@ export function grantOf(answer: Answer): Grant {
     drainLimit: Number(answer.drain_limit_ms),
     workTimeout: optionalNumber(answer.work_timeout_ms),
   };
-}
-
-export function hasFeatures({ features }: Answer): boolean {
-  return Array.isArray(features) && FEATURES.every((feature) => features.includes(feature));
 }
 
 export function ordersOf(answer: Answer): Orders {

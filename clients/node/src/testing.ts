@@ -17,13 +17,13 @@ import { type Declaration, type Entry, FakeJob } from "./fake/job.js";
 import { applyOrder, checkOrder } from "./fake/orders.js";
 import { DRAIN_LIMIT_MS, FakeScheduler, type Step, STOP_DELAY_MAX_MS } from "./fake/scheduler.js";
 import { testClocks, TIMER_MAX } from "./lease.js";
-import { type Ending, FEATURES } from "./protocol.js";
+import type { Ending } from "./protocol.js";
 
 /** A lease that never ends, so a test can pause in a debugger. */
 const LEADING = { state: "leading", lease_ms: Number.MAX_SAFE_INTEGER, stop: false };
 const IDLE = { state: "idle" };
 const NAMES = { cluster: "test", group: "main", node: "test" };
-const GRANT = { ...LEADING, ...NAMES, traceparent: null, drain_limit_ms: DRAIN_LIMIT_MS, features: FEATURES };
+const GRANT = { ...LEADING, ...NAMES, traceparent: null, drain_limit_ms: DRAIN_LIMIT_MS };
 
 export interface FakeMemberOptions {
   /** The date at which the clock starts. The default is 2030-01-01 in UTC. */

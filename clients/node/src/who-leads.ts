@@ -4,7 +4,7 @@ import { net } from "./builtins.js";
 import { afterPoll, LINE_MAX } from "./connection.js";
 import { HustingsError } from "./errors.js";
 import { heldLeases, testClocks } from "./lease.js";
-import { checkOptions, chosenMode, PERMISSION_REMEDY, socketPath, TOO_OLD } from "./member.js";
+import { checkOptions, chosenMode, PERMISSION_REMEDY, socketPath } from "./member.js";
 import * as protocol from "./protocol.js";
 import { LOCAL_GRANT } from "./without-member.js";
 
@@ -35,7 +35,7 @@ export function isLeader(): boolean {
  * Asks the local member who leads. Resolves to null if it knows no leader.
  *
  * Rejects with `NO_SOCKET` if there is no member, it has no room, or it has not answered within
- * 2 s. Rejects with `REFUSED` if it refuses this client, or is too old.
+ * 2 s. Rejects with `REFUSED` if it refuses this client.
  */
 export async function leader(options: { socket?: string | undefined } = {}): Promise<Leader | null> {
   checkOptions("leader", options, ["socket"]);
@@ -109,8 +109,6 @@ function parse(line: string): Leader | null {
 }
 
 function refusalOf(answer: protocol.Answer): HustingsError {
-  if (answer.error === "invalid_request") return new HustingsError("REFUSED", TOO_OLD);
-
   const isTemporary = answer.error === "too_many_clients" || answer.error === "shutting_down";
   const problem = `the member refuses this client: ${protocol.text(answer, "message")}`;
   return new HustingsError(isTemporary ? "NO_SOCKET" : "REFUSED", problem);

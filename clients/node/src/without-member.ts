@@ -37,7 +37,6 @@ export class LocalLink implements Link {
   readonly #outcome = Promise.withResolvers<Lease | Setback>();
   readonly granted = this.#outcome.promise;
   readonly hasAskedToLead = true;
-  readonly isTooOld = false;
   readonly #lease = new Lease(LOCAL_GRANT, undefined);
   readonly #scheduler = new FakeScheduler();
   #timer: NodeJS.Timeout;

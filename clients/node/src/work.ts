@@ -8,7 +8,7 @@ import { describe, HustingsError, isCausedByAbort, logFailure } from "./errors.j
 import { type Job, jobsOf } from "./job.js";
 import { type Leadership, leadershipOf } from "./leadership.js";
 import { heldLeases, Lease, TIMER_MAX } from "./lease.js";
-import { checkOptions, chosenMode, type Mode, PERMISSION_REMEDY, REMEDY, socketPath, TOO_OLD } from "./member.js";
+import { checkOptions, chosenMode, type Mode, PERMISSION_REMEDY, REMEDY, socketPath } from "./member.js";
 import { asWork, isInWork } from "./own-abort.js";
 import { processWide } from "./process-wide.js";
 import { refuseIgnoredZone } from "./time-zone.js";
@@ -153,9 +153,6 @@ async function contend<T>(
       const finished = await hold(work, connection, granted, signal);
       if (finished) return finished.value;
     }
-
-    // Another leadership would end in the same way.
-    if (connection.isTooOld) throw new HustingsError("REFUSED", TOO_OLD);
   }
   return undefined;
 }

@@ -19,7 +19,6 @@ import { InMemorySpanExporter, NodeTracerProvider, SimpleSpanProcessor } from "@
 import { HustingsError, isLeader, Job, leader, linkSpans, whileLeader } from "hustings";
 import { FakeMember } from "hustings/testing";
 
-import { FEATURES } from "../dist/protocol.js";
 
 const exported = new InMemorySpanExporter();
 new NodeTracerProvider({ spanProcessors: [new SimpleSpanProcessor(exported)] }).register();
@@ -58,7 +57,7 @@ async function grantOnce(t, grant) {
     lines.on("line", (line) => {
       const request = JSON.parse(line);
       if (request.op === "job") connection.write('{"state":"idle"}\n');
-      if (request.op === "lead") connection.write(JSON.stringify({ ...GRANT, features: FEATURES, ...grant }) + "\n");
+      if (request.op === "lead") connection.write(JSON.stringify({ ...GRANT, ...grant }) + "\n");
       if (request.op === "release") server.emit("release", request);
     });
   });

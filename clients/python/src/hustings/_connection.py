@@ -40,7 +40,6 @@ REMEDY = (
     "member, set HUSTINGS_LEAD=never or HUSTINGS_LEAD=always"
 )
 PERMISSION_REMEDY = "Run as the member's user, or give the member --socket-mode"
-TOO_OLD = "the member is older than 0.1.8: upgrade its `hustings` program to this package's release"
 
 _connections: weakref.WeakSet[Connection] = weakref.WeakSet()
 
@@ -94,7 +93,6 @@ class Endpoint:
         self._work = work
         self._path = path
         self._double = double
-        self._newest: Connection | None = None
         self._were_jobs_accepted = False
         self._logged_refusal: str | None = None
 
@@ -122,11 +120,7 @@ class Endpoint:
         if self._mode is not None:
             return LocalLink(self._mode, self.jobs, is_restart=timeout is None)
 
-        # Another leadership would end in the same way.
-        if self._newest is not None and self._newest.is_too_old:
-            raise RefusedError(TOO_OLD)
-
-        connection = self._newest = await _connect(self._path, timeout)
+        connection = await _connect(self._path, timeout)
         if self.is_background:
             # Nobody would restart this process, and the one with the other jobs may yet end.
             connection.on_other_jobs = self._log_refusal
@@ -208,8 +202,6 @@ class Connection:
     """Has at most two requests under way, apart from the release."""
 
     def __init__(self, opened: Socket) -> None:
-        # The member has accepted any jobs, and has then shown that it lacks a part of the protocol.
-        self.is_too_old = False
         # If set, it gets the refusal `other_jobs`, which is then only a setback.
         self.on_other_jobs: Callable[[str], None] | None = None
         self._loop = asyncio.get_running_loop()
@@ -224,19 +216,15 @@ class Connection:
         self._declared: asyncio.Future[Mapping[str, Any]] | None = None
         self._endings: deque[Ending] = deque()
         self._must_send_stop = False
-        self._has_jobs = False
         _connections.add(self)
 
     async def declare(self, job: Job) -> bool:
         """Returns False if the member has gone, has no room, or does not answer."""
-        self._has_jobs = True
         answer = await self._send_job(job)
         if answer is None:
             return False
-        if answer.get("error") == "invalid_job":
+        if answer["state"] == "refused":
             raise RefusedError(answer.get("message"))
-        if answer.get("error") == "invalid_request":
-            raise RefusedError(TOO_OLD)
         return True
 
     async def _send_job(self, job: Job) -> Mapping[str, Any] | None:
@@ -320,11 +308,7 @@ class Connection:
             self._disconnect()
 
     def _take(self, answer: Mapping[str, Any], asked_at: float | None) -> None:
-        if self._shows_old_member(answer):
-            self.is_too_old = True
-            self._settle(RefusedError(TOO_OLD))
-            self._lose()
-        elif answer["state"] == "leading":
+        if answer["state"] == "leading":
             self._extend(answer, _lease_end(answer, asked_at))
         elif self._declared is not None and (
             answer["state"] == "idle" or answer.get("error") in ("invalid_job", "invalid_request")
@@ -343,14 +327,6 @@ class Connection:
         else:
             self._settle(None)
             self._lose()
-
-    def _shows_old_member(self, answer: Mapping[str, Any]) -> bool:
-        if answer["state"] != "leading":
-            return self._declared is None and answer.get("error") == "invalid_request"
-
-        # Without jobs, the grant of 0.1.8 names no features.
-        is_grant_for_jobs = self._lease is None and self._has_jobs
-        return is_grant_for_jobs and not _protocol.FEATURES.issubset(answer.get("features", ()))
 
     def _extend(self, answer: Mapping[str, Any], valid_until: float) -> None:
         if self._lease is None:

@@ -11,8 +11,6 @@ REQUEST_BYTES_MAX = 4096
 ERROR_CHARS_MAX = 256
 # A name or a schedule that is cut to this length fits a line, and is still refused as too long.
 TEXT_CHARS_MAX = 300
-# The optional parts of the protocol that this package uses. Each member since 0.1.8 has them.
-FEATURES = frozenset(("blocker", "deferred_stop", "late", "sleep"))
 
 LEAD = b'{"v":1,"op":"lead"}\n'
 LEADER = b'{"v":1,"op":"leader"}\n'

@@ -55,7 +55,7 @@ async def leader(*, socket: str | os.PathLike[str] | None = None) -> Leader | No
 
     Raises:
         NoSocketError: There is no member, it has no room, or it has not answered within 2 s.
-        RefusedError: The member refuses this client, or is too old.
+        RefusedError: The member refuses this client.
     """
     answer = ask(socket)
     return await asyncio.wrap_future(answer) if isinstance(answer, Future) else answer
@@ -128,8 +128,6 @@ def _parse(line: bytes) -> Leader | None:
             name = answer["leader"]
             return None if name is None else Leader(name, answer.get("advertised"))
 
-        if answer["error"] == "invalid_request":
-            raise RefusedError(_connection.TOO_OLD)
         is_temporary = answer["error"] in ("too_many_clients", "shutting_down")
         kind = NoSocketError if is_temporary else RefusedError
         raise kind(f"the member refuses this client: {answer['message']}")
