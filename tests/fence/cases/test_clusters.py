@@ -13,8 +13,12 @@ from test_cases import TOKENS, each_mode, entered
 from writer import RECIPE, RELEASE, RUST
 
 STAMP = "SELECT group_key FROM raft_fence_group WHERE resource = 'hustings.bootstrap/orders'"
-# The hash that a single member of 0.1.8 sends. No release stores a stamp for it.
-NO_BOOTSTRAP = "0" * 16
+# What a single member of 0.1.8 has stored for the token 5. It wrote no stamp.
+ROWS_OF_0_1_8 = """
+CREATE TABLE raft_fence (resource TEXT PRIMARY KEY, newest BIGINT NOT NULL);
+CREATE TABLE raft_fence_group (resource TEXT PRIMARY KEY, group_key BIGINT NOT NULL);
+INSERT INTO raft_fence VALUES ('orders', 5);
+INSERT INTO raft_fence_group VALUES ('orders', 4287676800676651889)"""
 
 
 @pytest.fixture
@@ -73,17 +77,16 @@ def test_a_released_client_and_this_one_refuse_each_other_s_cluster(db, start, d
     assert start(RELEASE, 6).enter().result() == "refused"
 
 
-def test_a_database_that_a_single_member_of_0_1_8_has_fenced_keeps_working(db, start, driver):
-    # Its member is then upgraded, with or without its disk, and rolled back.
-    for token, name, bootstrap in [
-        (5, RELEASE, NO_BOOTSTRAP),
-        (5, driver, ""),
-        (6, driver, ""),
-        (7, RELEASE, NO_BOOTSTRAP),
-    ]:
-        assert entered(start(name, token, bootstrap=bootstrap)).write().result() == "done"
+@pytest.mark.parametrize("token", [5, 6], ids=["same-token", "next-token"])
+def test_a_database_that_a_single_member_of_0_1_8_has_fenced_keeps_working(
+    db, start, driver, token
+):
+    db.query(ROWS_OF_0_1_8)
+    assert start(driver, 4).enter().result() == "refused"
 
-    assert db.query(TOKENS) == [5, 5, 6, 7]
+    assert entered(start(driver, token)).write().result() == "done"
+    assert start(driver, token).enter().result() == "refused"
+    assert db.query(TOKENS) == [token]
 
 
 def test_all_languages_store_the_same_stamp(db, start):

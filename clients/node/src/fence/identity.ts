@@ -61,8 +61,7 @@ export function groupKey(cluster: string, group: string): string {
 
 /** Packs a token and its cluster into one number, as docs/internals/fence.md specifies. */
 function stamp(token: string, bootstrap: string | undefined): string | undefined {
-  // A single member of 0.1.8 sends zeros.
-  if (!bootstrap || bootstrap === "0".repeat(16)) return undefined;
+  if (!bootstrap) return undefined;
   if (!/^[0-9a-f]{16}$/.test(bootstrap)) {
     throw new TypeError(`RAFT_FENCE_BOOTSTRAP is ${inspect(bootstrap)}, not 16 hex digits. Leave it to \`hustings run\``);
   }

@@ -57,8 +57,7 @@ def group_key(cluster: str, group: str) -> int:
 
 def stamp(token: int, bootstrap: str | None) -> int | None:
     """Packs a token and its cluster into one number, as docs/internals/fence.md specifies."""
-    # A single member of 0.1.8 sends zeros.
-    if not bootstrap or bootstrap == "0" * 16:
+    if not bootstrap:
         return None
     if not re.fullmatch("[0-9a-f]{16}", bootstrap):
         raise HustingsError(
