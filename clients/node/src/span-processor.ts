@@ -102,7 +102,7 @@ export class ElectionProcessor {
     const isRoot = parentContext?.traceId !== span.spanContext().traceId || parentContext.isRemote;
     // The setter would drop the election from a span that is at its attribute limit.
     Object.assign(span.attributes, isRoot ? work.rootAttributes : work.attributes);
-    // Older SDKs have no `addLink`, and keep the caller's own array.
+    // At the link limit, `addLink` would evict a link of the application.
     if (isRoot) span.links = [...span.links, ...work.links];
   }
 

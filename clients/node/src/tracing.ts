@@ -14,13 +14,12 @@ const FLUSH_WAIT_MS = 2000;
 
 type Api = typeof OpenTelemetry;
 
-/** A tracer provider. Since version 2, the SDK has no public way to add a processor to one. */
+/** A tracer provider. The SDK has no public way to add a processor to one. */
 interface Provider {
   getTracer?: (name: string) => object;
   getDelegate?: () => Provider;
   getDelegateTracer?: (name: string) => unknown;
   _activeSpanProcessor?: Dispatcher;
-  activeSpanProcessor?: Dispatcher;
 }
 
 interface Dispatcher {
@@ -219,7 +218,7 @@ function processorOf(provider: Provider): ElectionProcessor | undefined {
 
 function dispatcherOf(provider: Provider): Dispatcher | undefined {
   const delegate = provider.getDelegate?.() ?? provider;
-  return delegate._activeSpanProcessor ?? delegate.activeSpanProcessor;
+  return delegate._activeSpanProcessor;
 }
 
 function isSdkLoaded(): boolean {

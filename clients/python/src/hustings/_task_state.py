@@ -1,7 +1,7 @@
 """Reads what a suspended task is doing.
 
-asyncio has no public interface for this, so all use of its internals is here. Where one is missing,
-these functions find less, and raise nothing.
+asyncio has no public interface for this, so all use of its internals is here. Another event loop,
+such as uvloop, or another kind of future may lack them. These functions then find less.
 """
 
 import asyncio
@@ -28,7 +28,8 @@ class AnyioCall:
     def is_running(self) -> bool:
         if not self.result.done():
             return True
-        # In older versions, an idle worker keeps the variables of its last call.
+        # Before AnyIO 4.9, an idle worker keeps the variables of its last call, which would then
+        # seem to run for ever.
         if not getattr(getattr(self.worker, "queue", None), "unfinished_tasks", 0):
             return False
 
@@ -97,9 +98,8 @@ def _awaited_by(future: asyncio.Future[Any]) -> Iterator[object]:
     for frame in _frames(future):
         for variable in frame.f_locals.values():
             # A group that another task has entered is not this task's to cancel.
-            is_group = _is(variable, asyncio.TaskGroup)
-            if is_group and getattr(variable, "_parent_task", None) is future:
-                yield from getattr(variable, "_tasks", ())
+            if _is(variable, asyncio.TaskGroup) and variable._parent_task is future:
+                yield from variable._tasks
 
 
 def _coroutines(future: asyncio.Future[Any]) -> Iterator[Any]:

@@ -164,12 +164,8 @@ class Asyncpg(_Postgres):
         self._check = statement
         return True
 
-    def timing(self, record: Callable[[float], None]) -> AbstractAsyncContextManager[None] | None:
-        # asyncpg 0.29 added it.
-        return self._logging_queries(record) if hasattr(self.db, "add_query_logger") else None
-
     @contextlib.asynccontextmanager
-    async def _logging_queries(self, record: Callable[[float], None]) -> AsyncIterator[None]:
+    async def timing(self, record: Callable[[float], None]) -> AsyncIterator[None]:
         def logger(query: Any) -> None:
             record(query.elapsed)
 

@@ -139,11 +139,6 @@ class ElectionProcessor:
 
     def on_end(self, span: Any) -> None:
         try:
-            # Older SDKs do not call `_on_ending`. Their batch still holds the span.
-            if self._may_drop:
-                _mark_sampled_call(span._attributes)
-            if span._attributes.dropped:
-                _restore_election(span._attributes)
             attributes = span._attributes._dict
         except AttributeError:
             attributes = span.attributes or {}
