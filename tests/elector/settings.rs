@@ -61,7 +61,8 @@ fn the_guide_lists_every_key() {
         Settings::default().with_variables(variables("DRAIN_LIMIT=30")).expect_err("no unit");
     assert!(GUIDE.contains(&error.to_string()), "{error}");
 
-    let defaults = from_variables("DRAIN_LIMIT=10s;REMOVE_AFTER=10m;TOLERATE_PAUSES=2s");
+    let defaults =
+        from_variables("DRAIN_LIMIT=10s;STATEFULSET_REMOVE_AFTER=10m;TOLERATE_PAUSES=2s");
     let mut documented = Settings::default();
     for name in ["drain_limit", "statefulset.remove_after", "tolerate_pauses"] {
         let key = Key::all().iter().find(|key| key.name == name).expect("a key");

@@ -104,7 +104,7 @@ static KEYS: &[Key] = keys! {
 };
 
 /// Other names that are accepted. `hustings run` sets `HUSTINGS_NODE` for its command.
-const ALIASES: &[(&str, &str)] = &[("node", "id"), ("remove_after", "statefulset.remove_after")];
+const ALIASES: &[(&str, &str)] = &[("node", "id")];
 
 /// Likely guesses, such as the builder's names. Each is refused, with its key as the suggestion.
 const GUESSES: &[(&str, &[&str])] = &[
@@ -126,6 +126,7 @@ const GUESSES: &[(&str, &[&str])] = &[
     ("heartbeat", &["timing_heartbeat"]),
     ("statefulset.bootstrap_replicas", &["statefulset_replicas", "statefulset_founders"]),
     ("statefulset.first_ordinal", &["first_ordinal"]),
+    ("statefulset.remove_after", &["remove_after"]),
 ];
 
 /// The arguments of `hustings run` that are not settings.

@@ -157,6 +157,7 @@ fn another_name_of_a_setting_is_refused_with_the_right_one() {
     for (other, key) in [
         ("data_dir", "data"),
         ("first_ordinal", "statefulset.first_ordinal"),
+        ("remove_after", "statefulset.remove_after"),
         ("timing.heartbeat", "heartbeat"),
         ("statefulset.founders", "statefulset.bootstrap_replicas"),
         ("port", "listen"),
