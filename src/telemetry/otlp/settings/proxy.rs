@@ -38,10 +38,8 @@ pub(super) fn proxy(
 
     // The matcher only evaluates `NO_PROXY`, so its proxy address is a placeholder.
     let exempt = first_set(&["NO_PROXY"]).map(|(_, list)| list).unwrap_or_default();
-    #[allow(deprecated, reason = "only the newest hyper-util has its replacement")]
-    let matcher = Matcher::builder().all("http://proxy").no(exempt.as_str()).build();
-    if exempt.split(',').any(|entry| entry.trim() == "*") || matcher.intercept(collector).is_none()
-    {
+    let matcher = Matcher::builder().all("http://proxy").no(exempt.as_str()).build_lossy();
+    if matcher.intercept(collector).is_none() {
         return Ok(None);
     }
 
