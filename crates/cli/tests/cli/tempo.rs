@@ -26,33 +26,31 @@ use crate::support::samples;
 pub(super) const RECORDED: [&str; 4] =
     ["--since", "2026-12-20T11:00:00Z", "--until", "2026-12-20T12:00:00Z"];
 pub(super) const TENANT: [&str; 2] = ["--header", "X-Scope-OrgID: agents"];
-/// The route for one trace, and the sample with its answers. An older Tempo has no v2.
-const V1: (&str, &str) = ("/api/traces/", "tempo-v1.jsonl.gz");
-const V2: (&str, &str) = ("/api/v2/traces/", "tempo-v2.jsonl.gz");
+/// The route for one trace, and the sample with its answers.
+const TRACE_ROUTE: &str = "/api/v2/traces/";
+const ANSWERS: &str = "tempo-v2.jsonl.gz";
 /// Tempo 3's default `query_end_cutoff`, in seconds.
 const CUTOFF: u64 = 30;
 
 #[tokio::test]
 #[ignore = "slow: .ci/faults runs it"]
 async fn tempo_gives_the_same_answers_as_its_recorded_traces() {
-    for version in [V1, V2] {
-        let url = Stub::serve(version).await;
-        let file = samples::path(version.1).display().to_string();
-        for (command, expected) in [
-            (&["why", "--term", "2"][..], "CRASH of c"),
-            (&["terms"], "demo/main"),
-            (&["check"], "  holds       S1"),
-        ] {
-            let answer = ask(&[command, &["--tempo", &url], &RECORDED, &TENANT].concat()).await;
-            assert!(answer.1.contains(expected), "{version:?} {command:?}: {answer:?}");
-            assert_eq!(answer, ask(&[command, &[&file]].concat()).await, "{version:?}");
-        }
+    let url = Stub::serve().await;
+    let file = samples::path(ANSWERS).display().to_string();
+    for (command, expected) in [
+        (&["why", "--term", "2"][..], "CRASH of c"),
+        (&["terms"], "demo/main"),
+        (&["check"], "  holds       S1"),
+    ] {
+        let answer = ask(&[command, &["--tempo", &url], &RECORDED, &TENANT].concat()).await;
+        assert!(answer.1.contains(expected), "{command:?}: {answer:?}");
+        assert_eq!(answer, ask(&[command, &[&file]].concat()).await);
     }
 }
 
 #[tokio::test]
 async fn tempo_is_asked_for_the_given_trace_cluster_time_and_tenant() {
-    let url = Stub::serve(V2).await;
+    let url = Stub::serve().await;
     let why = async |more: &[&[&str]]| {
         ask(&[&["why", "--tempo", &url], &more.concat()[..]].concat()).await
     };
@@ -173,9 +171,9 @@ impl Stub {
     }
 
     /// Serves until the test ends, and returns the URL.
-    async fn serve((route, sample): (&'static str, &str)) -> String {
-        let traces = samples::plain(sample).lines().map(Trace::parse).collect();
-        Stub::new(route, traces).listen().await
+    async fn serve() -> String {
+        let traces = samples::plain(ANSWERS).lines().map(Trace::parse).collect();
+        Stub::new(TRACE_ROUTE, traces).listen().await
     }
 
     pub(super) fn of(spans: &[Span], limit: usize) -> Stub {
@@ -188,7 +186,7 @@ impl Stub {
             body: format!(r#"{{"trace":{}}}"#, export(&spans)),
             spans,
         };
-        Stub { limit, ..Stub::new(V2.0, traces.into_iter().map(trace).collect()) }
+        Stub { limit, ..Stub::new(TRACE_ROUTE, traces.into_iter().map(trace).collect()) }
     }
 
     pub(super) async fn listen(self) -> String {

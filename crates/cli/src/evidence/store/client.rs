@@ -229,7 +229,7 @@ impl Reply {
         !self.status.is_success() && String::from_utf8_lossy(&self.body).contains(words)
     }
 
-    pub(super) fn is_web_page(&self) -> bool {
+    fn is_web_page(&self) -> bool {
         self.status.is_success() && self.body.trim_ascii_start().starts_with(b"<")
     }
 

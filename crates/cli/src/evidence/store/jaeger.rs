@@ -1,4 +1,4 @@
-//! Searches Jaeger through its v3 API, or where that is absent through the internal API of its UI.
+//! Searches Jaeger 2 through its v3 API.
 //!
 //! Jaeger searches one service at a time, and optionally one operation (span name). `Pager` repeats
 //! a search in shorter ranges until no page is full.
@@ -36,11 +36,11 @@ const LOSS_SPANS: [&str; 4] =
 #[derive(Clone, Copy, PartialEq)]
 enum Api {
     V3,
-    /// The internal API of the UI. Jaeger 2.21 no longer has this API's search routes.
+    /// The internal API of the UI, which only `agents` uses. Jaeger 2.21 no longer has its search.
     V1,
 }
 
-/// A list response of either API, except for the traces of v3.
+/// The services or operations of v3, or the traces of v1.
 #[derive(Deserialize)]
 struct Listed<T> {
     #[serde(alias = "services", alias = "operations")]
@@ -81,11 +81,8 @@ struct Batch<S> {
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct Span {
-    #[serde(alias = "traceID")]
     trace_id: String,
-    #[serde(alias = "spanID")]
     span_id: String,
-    /// The name and times are read from v3 only: v1 moves spans to make up for clock skew.
     name: Option<String>,
     start_time_unix_nano: Option<String>,
     end_time_unix_nano: Option<String>,
@@ -100,7 +97,6 @@ struct Search<'s> {
 
 /// Reads the pages of all searches for one range.
 struct Pages<'p> {
-    api: Api,
     /// Traces that end before this are left out.
     from: Moment,
     /// The trace ID and span ID of each span that was already passed to `each`.
@@ -119,10 +115,10 @@ struct Extent {
 
 /// Fetches one trace by its ID, as JSON.
 pub(super) fn trace(backend: Backend<'_>, id: u128) -> Result<Vec<u8>, String> {
-    let path = match services(backend)?.0 {
-        Api::V3 => format!("/api/v3/traces/{id:032x}?raw_traces=true&rawTraces=true"),
-        Api::V1 => format!("/api/traces/{id:032x}"),
-    };
+    // Without this, a wrong address would look like an unknown trace.
+    services(backend)?;
+
+    let path = format!("/api/v3/traces/{id:032x}?raw_traces=true&rawTraces=true");
     Ok(backend.fetch(&path)?.success()?.body)
 }
 
@@ -133,46 +129,35 @@ pub(super) fn search(
     range: Range,
     each: &mut dyn FnMut(&[u8]),
 ) -> Result<(), String> {
-    let (api, services) = services(backend)?;
+    let services = services(backend)?;
     let mut pager = Pager::new(RANGE_MIN);
-    let mut pages = Pages { api, from: range.from, known: HashSet::new(), each };
+    let mut pages = Pages { from: range.from, known: HashSet::new(), each };
     let from = subject.overlapping(range).last().map_or(range.from, |oldest| oldest.range.from);
     for service in services {
-        let operations = names(&backend.fetch(&api.operations(&service))?)?;
+        let path = format!("/api/v3/operations?service={}", percent_encoded(&service));
+        let operations = names(&backend.fetch(&path)?)?;
         let has_agents = matches!(subject, TraceKind::Agents)
-            && agents::has_agent_spans(
-                backend,
-                api,
-                &service,
-                &operations,
-                Range { from, ..range },
-            )?;
+            && agents::has_agent_spans(backend, &service, &operations, Range { from, ..range })?;
 
         for search in searches(subject, range, &operations, has_agents) {
             pager.run(vec![search.starts.range], |range, limit| {
                 let search = Search { starts: StartFilter { range, ..search.starts }, ..search };
-                pages.read(backend.fetch(&api.search(&service, search, limit))?, search, limit)
+                pages.read(backend.fetch(&Api::V3.search(&service, search, limit))?, search, limit)
             })?;
         }
     }
     Ok(())
 }
 
-/// Detects the API that this Jaeger has, and lists its services.
-fn services(backend: Backend<'_>) -> Result<(Api, BTreeSet<String>), String> {
+fn services(backend: Backend<'_>) -> Result<BTreeSet<String>, String> {
     let reply = backend.fetch("/api/v3/services")?;
-    // Some releases answer an unknown path with the page of the UI.
-    if reply.status != 404 && !reply.is_web_page() {
-        return Ok((Api::V3, names(&reply)?));
-    }
-    let reply = backend.fetch("/api/services")?;
     if reply.status == 404 {
         return Err(format!(
-            "{}: found neither /api/v3/services nor /api/services: give the address of Jaeger's UI, with its base path",
+            "{}: found no /api/v3/services: give the address of the UI of Jaeger 2, with its base path",
             backend.address.url
         ));
     }
-    Ok((Api::V1, names(&reply)?))
+    names(&reply)
 }
 
 fn names(reply: &Reply) -> Result<BTreeSet<String>, String> {
@@ -249,7 +234,7 @@ impl Pages<'_> {
         // Collect each batch's span IDs, each trace's extent, and the starts of the matching spans.
         let (mut batches, mut matches) = (Vec::new(), Vec::new());
         let mut traces: BTreeMap<String, Extent> = BTreeMap::new();
-        for text in self.api.batches(&reply)? {
+        for text in Api::V3.batches(&reply)? {
             let batch: Batch<Span> =
                 serde_json::from_str(text.get()).map_err(|it| reply.parse_error(&it))?;
             let mut ids = Vec::new();
@@ -281,8 +266,7 @@ impl Pages<'_> {
             new.extend((self.known.len() > before).then_some(text));
         }
         if !new.is_empty() {
-            let list = if self.api == Api::V3 { "resourceSpans" } else { "data" };
-            (self.each)(format!("{{\"{list}\":[{}]}}", new.join(",")).as_bytes());
+            (self.each)(format!("{{\"resourceSpans\":[{}]}}", new.join(",")).as_bytes());
         }
         Ok(cut.map_or(Page::Complete, Page::Since))
     }
@@ -323,14 +307,6 @@ fn cut_off(
 }
 
 impl Api {
-    /// Returns the URL path that lists a service's operations.
-    fn operations(self, service: &str) -> String {
-        match self {
-            Api::V3 => format!("/api/v3/operations?service={}", percent_encoded(service)),
-            Api::V1 => format!("/api/services/{}/operations", percent_encoded(service)),
-        }
-    }
-
     /// Returns the URL path and query of a search for at most `limit` traces.
     fn search(self, service: &str, search: Search<'_>, limit: usize) -> String {
         let Search { operation, starts: StartFilter { range, min_duration } } = search;

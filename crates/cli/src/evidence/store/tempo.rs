@@ -78,8 +78,6 @@ struct Trace {
     duration_ms: u64,
     #[serde(default)]
     span_sets: Vec<SpanSet>,
-    /// The field of older versions of Tempo, which `span_sets` replaced.
-    span_set: Option<SpanSet>,
 }
 
 #[derive(Deserialize)]
@@ -104,13 +102,18 @@ struct Span {
     attributes: Vec<Value>,
 }
 
-/// The response for one trace, in API v1 or v2.
+/// The response for one trace.
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct Fetched {
     status: String,
     message: String,
-    trace: Option<Box<Fetched>>,
+    trace: FetchedTrace,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct FetchedTrace {
     #[serde(alias = "resourceSpans")]
     batches: Vec<IgnoredAny>,
 }
@@ -316,19 +319,13 @@ pub(super) fn trace(
     let times = range.map(|range| range.parameters() + "&").unwrap_or_default();
     let query = format!("?{times}span_pruning=false");
 
-    // Tempo before 2.7 has only API v1.
-    let reply = match backend.fetch(&format!("/api/v2/traces/{id:032x}{query}"))? {
-        unknown if unknown.status == 404 => {
-            backend.fetch(&format!("/api/traces/{id:032x}{query}"))?
-        }
-        reply => reply,
-    };
-    let Fetched { status, message, trace, batches } = reply.json()?;
+    let reply = backend.fetch(&format!("/api/v2/traces/{id:032x}{query}"))?;
+    let Fetched { status, message, trace } = reply.json()?;
     if status == "PARTIAL" {
         return Err(reply.partial_error(&message));
     }
-    // For a trace that it lacks, v2 answers 200.
-    if trace.map_or(batches, |trace| trace.batches).is_empty() {
+    // For a trace that it lacks, Tempo answers 200.
+    if trace.batches.is_empty() {
         return Err(reply.error(
             &"Tempo has no spans of this trace: it is unknown, has expired, or cannot be read yet; \
               try again, or read the members' journals",
@@ -338,12 +335,8 @@ pub(super) fn trace(
 }
 
 impl Trace {
-    fn span_set(&self) -> Option<&SpanSet> {
-        self.span_sets.first().or(self.span_set.as_ref())
-    }
-
     fn spans(&self) -> &[Span] {
-        self.span_set().map_or(&[], |set| &set.spans)
+        self.span_sets.first().map_or(&[], |set| &set.spans)
     }
 
     /// Returns the start of the trace, or else that of its first matching span.
@@ -366,7 +359,7 @@ impl Trace {
 
     /// Whether the search result proves that all matching spans end before `range`.
     fn ends_before(&self, range: Range) -> bool {
-        self.span_set().is_some_and(|set| set.matched == set.spans.len() as u64)
+        self.span_sets.first().is_some_and(|set| set.matched == set.spans.len() as u64)
             && self.spans().iter().map(Span::end).max().is_some_and(|end| end < range.from.0)
     }
 

@@ -164,31 +164,6 @@ fn a_jaeger_that_limits_the_search_depth_gets_smaller_pages() {
 }
 
 #[test]
-fn without_v3_all_pages_of_v1_are_read() {
-    for absent in [("404 Not Found", "404 page not found"), ("200 OK", "<!doctype html>")] {
-        let server = serve(move |path| match path {
-            "/api/v3/services" => (absent.0, absent.1.to_owned()),
-            "/api/services" => ok(&json!({ "data": ["shop", "demo"] })),
-            "/api/services/shop/operations" => ok(&json!({ "data": ["GET /"] })),
-            "/api/services/demo/operations" => ok(&json!({ "data": ["raft.election.won"] })),
-            path => {
-                assert_eq!(parameter(path, "service"), "demo");
-                assert!(!path.contains("tags"), "the cluster is selected locally");
-                let micros = number(path, "start")..=number(path, "end");
-                let found =
-                    (10_000..13_000).map(|at| at * 100_000).filter(|at| micros.contains(at));
-                let trace =
-                    |at: u64| json!({ "spans": [{ "traceID": at.to_string(), "spanID": "1" }] });
-                let found = found.take(number(path, "limit") as usize).map(trace);
-                ok(&json!({ "data": found.collect::<Value>() }))
-            }
-        });
-        let found = search(&Store::jaeger(&server.url), TraceKind::Elections(Some("x")), 300).0;
-        assert_eq!(count(found.expect("answers"), "traceID"), (3000, 3000));
-    }
-}
-
-#[test]
 fn a_v3_that_fails_is_not_taken_for_absent_or_empty() {
     let server = serve(|_| ("403 Forbidden", "no\x1b[2J\n entry".to_owned()));
     let error = search(&Store::jaeger(&server.url), ELECTIONS, 60).0.expect_err("refused");
@@ -197,7 +172,7 @@ fn a_v3_that_fails_is_not_taken_for_absent_or_empty() {
 
     let server = serve(|_| ("404 Not Found", String::new()));
     let error = search(&Store::jaeger(&server.url), ELECTIONS, 60).0.expect_err("no Jaeger");
-    assert!(error.contains("neither /api/v3/services nor /api/services"), "{error}");
+    assert!(error.contains("found no /api/v3/services"), "{error}");
 
     // Jaeger and Grafana answer an unknown path with their page.
     let server = serve(|_| ("200 OK", "<!DOCTYPE html><html></html>".to_owned()));
@@ -224,20 +199,26 @@ fn a_v3_that_fails_is_not_taken_for_absent_or_empty() {
 
 #[test]
 fn a_partial_response_is_an_error() {
-    let server = serve(|path| match path {
-        "/api/services" => ok(&json!({ "data": null, "errors": [{ "msg": "shard 3" }] })),
+    let server = serve(|path| match path.split('?').next() {
+        Some("/api/v3/services") => ok(&json!({ "services": ["shop"] })),
+        Some("/api/v3/operations") => ok(&json!({ "operations": [{ "name": "POST" }] })),
+        Some("/api/traces") => ok(&json!({ "data": null, "errors": [{ "msg": "shard 3" }] })),
         _ => ("404 Not Found", String::new()),
     });
-    let error = search(&Store::jaeger(&server.url), ELECTIONS, 60).0.expect_err("a part only");
+    let error = search(&Store::jaeger(&server.url), TraceKind::Agents, 60).0.expect_err("a part");
     assert!(error.contains("partial response") && error.contains("shard 3"), "{error}");
 
     for (status, trace, expected) in [
         ("200 OK", r#"{"status":"PARTIAL","message":"max size"}"#, "1: partial response: max size"),
-        ("206 X", r#"{"batches":[{}]}"#, "1: partial response: 206"),
+        ("206 X", r#"{"trace":{"batches":[{}]}}"#, "1: partial response: 206"),
         ("200 OK", r#"{"trace":{},"metrics":{}}"#, "1: Tempo has no spans of this trace"),
         ("200 OK", "{}", "1: Tempo has no spans of this trace"),
         // The trace is complete, but the search for `raft.alive` lists it without spans.
-        ("200 OK", r#"{"batches":[{}]}"#, "/api/search: partial response: no spans for trace"),
+        (
+            "200 OK",
+            r#"{"trace":{"batches":[{}]}}"#,
+            "/api/search: partial response: no spans for trace",
+        ),
     ] {
         let server = serve(move |path| match path.starts_with("/api/search") {
             true => ok(&json!({ "traces": [{ "traceID": "1" }] })),
@@ -253,7 +234,7 @@ fn a_search_that_tempo_does_not_finish_is_repeated_in_parts_or_is_an_error() {
     let finishing = |seconds_max: u64| {
         let server = serve(move |path| {
             if !path.starts_with("/api/search") {
-                return ok(&json!({ "batches": [path] }));
+                return ok(&json!({ "trace": { "batches": [path] } }));
             }
             let (start, end) = (number(path, "start"), number(path, "end"));
             let done = u64::from(end - start <= seconds_max);

@@ -53,7 +53,6 @@ struct Tag {
 /// Whether `service`, which has these operations, may have agent spans that start in `range`.
 pub(super) fn has_agent_spans(
     backend: Backend<'_>,
-    api: Api,
     service: &str,
     operations: &BTreeSet<String>,
     range: Range,
@@ -72,12 +71,12 @@ pub(super) fn has_agent_spans(
         api.search(service, Search { operation, starts }, SAMPLE_SIZE)
     };
 
-    // Older versions of Jaeger ignore attributes in v3, and newer ones cannot search in v1.
+    // Early releases of Jaeger 2 ignore attributes in v3, and later ones cannot search in v1.
     for (key, value) in MODEL_TAGS {
         let tags = percent_encoded(&format!(r#"{{"{key}":"{value}"}}"#));
         let mut used = Api::V1;
         let mut reply = backend.fetch(&format!("{}&tags={tags}", path(used, None)))?;
-        if api == Api::V3 && !(reply.status.is_success() && reply.body.starts_with(b"{")) {
+        if !(reply.status.is_success() && reply.body.starts_with(b"{")) {
             used = Api::V3;
             reply = backend.fetch(&format!("{}&query.attributes={tags}", path(used, None)))?;
         }
@@ -87,7 +86,7 @@ pub(super) fn has_agent_spans(
     }
 
     for operation in of_application {
-        if shows_agent(api, backend.fetch(&path(api, Some(operation)))?, operations)? {
+        if shows_agent(Api::V3, backend.fetch(&path(Api::V3, Some(operation)))?, operations)? {
             return Ok(true);
         }
     }
