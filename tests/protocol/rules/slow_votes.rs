@@ -99,7 +99,7 @@ fn a_vote_that_queues_behind_a_slow_one_is_slow_at_once() {
     assert_eq!(verdict(&a.pre_vote("b", 4, id(1, 1))), refused(Reason::StorageStalled));
 }
 
-/// A candidate of release 0.1.1 would give up again in every term.
+/// Otherwise a candidate that does not wait longer would give up again in every term.
 #[test]
 fn a_slow_voter_campaigns_first_if_its_candidate_has_given_up() {
     let mut a = abc().slow_disk().start();

@@ -24,20 +24,20 @@ use crate::support::log::Buffer;
 use crate::support::virtual_time;
 use crate::support::waiting::{until, until_told};
 
-/// The member, and the group, whose replies [`OldMember`] rewrites.
+/// The member, and the group, whose replies [`ReplacedDisk`] rewrites.
 type Script = Arc<Mutex<Option<(NodeId, GroupId)>>>;
 
-/// Makes a peer look like a member of release 0.1.6 on a replaced disk. Its replies name a disk that
-/// the record does not. It neither votes nor campaigns, asks for no admission, and reports nothing.
-struct OldMember(MemoryTransport, Script);
+/// Holds a peer on a replaced disk, as if it never learned of the replacement. Its replies name a
+/// disk that the record does not. It neither votes nor campaigns, and asks for no admission.
+struct ReplacedDisk(MemoryTransport, Script);
 
-impl OldMember {
+impl ReplacedDisk {
     fn plays(&self, who: &Identity) -> bool {
         *self.1.lock().unwrap() == Some((who.node.clone(), who.group.clone()))
     }
 }
 
-impl Transport for OldMember {
+impl Transport for ReplacedDisk {
     async fn start(&self, inbox: Inbox) -> Result<(), TransportError> {
         self.0.start(inbox).await
     }
@@ -145,7 +145,7 @@ impl Cluster {
             .node(node(at).as_str())
             .members((0..self.size).map(|at| node(at).to_string()))
             .data_dir(self.directory.path().join(disk))
-            .transport(OldMember(self.network.transport(&node(at)), self.script.clone()))
+            .transport(ReplacedDisk(self.network.transport(&node(at)), self.script.clone()))
             .observer(journal)
             .telemetry(spans.build());
         builder.start_groups(self.groups.iter().copied()).await.expect("it starts")
@@ -244,7 +244,7 @@ fn copy_directory(from: &Path, to: &Path) {
 }
 
 #[tokio::test]
-async fn a_leader_reports_an_old_member_on_a_replaced_disk() {
+async fn a_leader_reports_a_follower_on_a_replaced_disk() {
     let cluster = Cluster::start(5, &["main", "other"]).await;
     *cluster.script.lock().unwrap() = Some((node(1), GroupId::default()));
 
@@ -303,8 +303,9 @@ async fn why_does_not_blame_the_leader_if_only_its_signs_of_life_list_the_condit
     assert!(text.contains("Do: stop any") && voters_without_vote(&text).is_empty(), "{text}");
 }
 
+/// In stored journals of early releases, these refusals are the only sign.
 #[tokio::test]
-async fn why_finds_an_old_member_by_its_refusals_once_the_leader_has_gone() {
+async fn why_finds_a_replaced_disk_by_its_refusals_once_the_leader_has_gone() {
     let cluster = Cluster::start(3, &["main"]).await;
     *cluster.script.lock().unwrap() = Some((node(1), GroupId::default()));
     cluster
