@@ -112,7 +112,7 @@ def test_a_member_that_does_not_lead_refuses_an_invalid_job(lab, start):
     assert '"Europe/Atlantis" is unknown' in raised["message"]
 
 
-def test_a_declaration_that_the_member_cannot_read_is_an_error_with_its_message(lab, start, listener):
+def test_an_unreadable_declaration_is_an_error_with_the_member_s_message(lab, start, listener):
     driver = start(listener.getsockname(), REPORT | {"timeout": 1.5, "attempts": 5, "retry_for": 2})
     member = Lines(lab.keep(listener.accept()[0]))
     limits = {"timeout_ms": 1500, "attempts": 5, "retry_for_ms": 2000}
