@@ -145,7 +145,6 @@ fn a_failover_takes_the_lease_and_a_few_round_trips() {
     check(&[Network::Regions], 3000, 2);
 }
 
-/// A leader of release 0.1.4 does not measure the distance either.
 #[test]
 fn a_failover_is_prompt_if_the_leader_has_not_measured_the_distance() {
     check(&EQUAL, 0, 2);

@@ -40,7 +40,7 @@ fn of_followers(now: Time, node: &Node, peers: &Peers) -> Option<Finding> {
     // A member has one condition of each kind, so the other case becomes the detail of this one.
     let detail = second.map(|it| it.condition.to_string()).unwrap_or_default();
 
-    // A follower of a later release asks for admission as soon as it has the committed record.
+    // A follower asks for admission as soon as it has the committed record.
     let grace = node.timing().election_timeout_max;
     Some(about_followers(peers, &followers).with_detail(detail).after(grace))
 }
