@@ -27,6 +27,13 @@ fn a_new_leader_counts_no_voter_that_has_not_answered_it() {
     assert!(report.violation.is_none(), "{report}");
 }
 
+/// E15: the leader's work is dropped one margin before its lease ends, and the leader then resigns.
+#[test]
+fn a_successor_begins_after_the_valid_until_of_a_lapsed_lease() {
+    let report = stack::run(700_636, Detail::Hash);
+    assert!(report.violation.is_none(), "{report}");
+}
+
 /// Shrinking produces a script only for a seed that violates a property.
 #[test]
 fn shrinking_a_passing_seed_gives_no_story() {

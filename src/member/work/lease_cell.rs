@@ -338,11 +338,15 @@ impl LeaseCell {
     }
 
     /// The deadline of the drain that is under way or expected, or else of one that begins `now`.
+    /// A lapse of the lease may come sooner.
     pub(super) fn earliest_cut_off(&self, now: Time) -> Time {
         // The driver moves a stall's deadline to the drain before it withdraws it.
         let stall_deadline = Time(self.stall_deadline.load(Ordering::Acquire));
         let end = stall_deadline.min(self.drained_at(Duration::ZERO)).min(now + self.drain_limit);
-        end.before(self.cleanup.get().copied().unwrap_or_default())
+        let drained_at = end.before(self.cleanup.get().copied().unwrap_or_default());
+
+        // E15: after a lapse, the leader gives up the rest of its lease once the work has ended.
+        drained_at.min(self.lapses_at())
     }
 
     #[cfg(feature = "jobs")]
