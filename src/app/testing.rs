@@ -9,7 +9,6 @@ mod process;
 mod service;
 
 use std::fmt;
-use std::future::Future;
 use std::time::{Duration, SystemTime};
 
 use crate::host::clock::{self, Simulated};

@@ -1,7 +1,6 @@
 //! Cancellation safety and time limits of calls: no call hangs, and a dropped future leaves no
 //! hidden state.
 
-use std::future::Future;
 use std::task::Poll;
 use std::time::Duration;
 

@@ -1,6 +1,6 @@
 //! The elector's behaviour when work resigns, hands over, gives up, panics or finishes.
 
-use std::future::{Future, pending, ready};
+use std::future::{pending, ready};
 use std::time::Duration;
 
 use hustings::elector::{

@@ -1,7 +1,6 @@
 //! A leader keeps its lease despite a flood of requests, or a misbehaving custom observer,
 //! propagator or transport.
 
-use std::future::Future;
 use std::io::Write;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};

@@ -4,7 +4,7 @@
 //! The *driver* is a member's event loop, which a `Brake` blocks in these tests. The *guard* is the
 //! handle through which work checks its lease. Labels such as E11 are rules of `src/properties.md`.
 
-use std::future::{Future, poll_fn};
+use std::future::poll_fn;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::task::Poll;

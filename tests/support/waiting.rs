@@ -1,6 +1,5 @@
 //! Waits for conditions, with a generous limit.
 
-use std::future::Future;
 use std::time::{Duration, Instant};
 
 /// The timeout of a wait. Only a hang should reach it, even on a busy machine.

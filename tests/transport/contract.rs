@@ -1,8 +1,6 @@
 //! Runs the transport contract suite on built-in transports, and tests the fault injection of the
 //! in-memory network.
 
-use std::future::Future;
-
 use hustings::transport::contract::{self, Cluster};
 use hustings::transport::memory::{MemoryNetwork, MemoryTransport};
 use hustings::types::NodeId;

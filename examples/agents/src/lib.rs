@@ -19,7 +19,6 @@ pub mod scenario;
 pub mod store;
 pub mod worker;
 
-use std::future::Future;
 use std::io::{self, Write};
 use std::path::Path;
 use std::process::ExitCode;

@@ -3,7 +3,6 @@
 
 use std::error::Error;
 use std::fmt;
-use std::future::Future;
 use std::path::Path;
 use std::time::{Duration, SystemTime};
 

@@ -2,7 +2,6 @@
 //! tokens, and stores each answer under the step's idempotency key, so no side effect is repeated.
 
 use std::fmt;
-use std::future::Future;
 use std::path::Path;
 use std::pin::Pin;
 use std::sync::Arc;

@@ -1,7 +1,6 @@
 //! Shared code of the `mcp` and `a2a` examples: a one-member cluster that can resign and be elected
 //! again. That gives them two fencing tokens, to show that a call with the older one is refused.
 
-use std::future::Future;
 use std::path::Path;
 use std::time::Duration;
 

@@ -5,7 +5,6 @@ mod body;
 mod completion;
 mod store;
 
-use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

@@ -1,6 +1,5 @@
 //! Retries of a step that fails, with a count that is stored with the task.
 
-use std::future::Future;
 use std::time::Duration;
 
 use super::step::interruption;

@@ -1,7 +1,6 @@
 //! Attempts that are stored before they start, so that a step that kills its process gives up. A
 //! later leader that finds a start in the store, and no outcome, counts the attempt as lost.
 
-use std::future::Future;
 use std::time::Duration;
 
 use tokio::sync::{RwLockReadGuard, RwLockWriteGuard};

@@ -3,7 +3,7 @@
 //! The library gets its time, randomness, tasks and threads from a `Clock`. `Process` supplies them
 //! through the trait `Simulated` (`src/host/clock.rs`), and so controls everything that a member runs.
 
-use std::future::{Future, pending, poll_fn, ready};
+use std::future::{pending, poll_fn, ready};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};

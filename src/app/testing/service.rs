@@ -1,7 +1,7 @@
 //! A running `TestCluster` member: an elector, and the main loop that runs the work under test
 //! while the member leads.
 
-use std::future::{Future, pending};
+use std::future::pending;
 use std::pin::{Pin, pin};
 use std::task::{Context, Waker};
 

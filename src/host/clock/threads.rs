@@ -1,7 +1,7 @@
 //! Spawns a node's tasks and threads, and runs its timeouts, on tokio or in a simulation.
 
 use std::cell::Cell;
-use std::future::{Future, poll_fn};
+use std::future::poll_fn;
 use std::io;
 use std::pin::pin;
 use std::sync::{Arc, mpsc};

@@ -1,6 +1,5 @@
 //! The `Leadership` handle, with which work checks its lease and gets its fencing token.
 
-use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 

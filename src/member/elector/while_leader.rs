@@ -1,7 +1,6 @@
 //! `while_leader` and its variants, which start the work in each leadership, and again after a
 //! failure. `member/work/` has the rest of its life.
 
-use std::future::Future;
 use std::ops::ControlFlow;
 use std::panic::resume_unwind;
 use std::pin::pin;

@@ -4,7 +4,6 @@
 //! if the caller's address for the peer is not the one in the shared `Directory`.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::future::Future;
 use std::time::Duration;
 
 use super::executor::panic_quietly;

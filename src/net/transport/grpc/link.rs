@@ -1,7 +1,7 @@
 //! One outbound connection, whose end is detected even while it is idle. Uses the compact framing
 //! if the peer supports it, and gRPC otherwise.
 
-use std::future::{Future, poll_fn};
+use std::future::poll_fn;
 use std::io;
 use std::net::SocketAddr;
 use std::pin::Pin;

@@ -2,7 +2,6 @@
 //! overflow aborts the process, so each test runs in a child.
 
 use std::convert::Infallible;
-use std::future::Future;
 use std::hint::black_box;
 use std::time::Duration;
 

@@ -2,7 +2,7 @@
 //! the thread wait for only a few of them. That thread may also run the election loop, which a
 //! flood of connections must not delay. A *limited* scheduler also caps its share of the time.
 
-use std::future::{Future, poll_fn};
+use std::future::poll_fn;
 use std::pin::pin;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::task::Poll;
