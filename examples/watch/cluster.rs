@@ -19,7 +19,7 @@ use super::exporter::Exporter;
 use super::printer::Printer;
 
 /// Longer than anything here takes, even on a busy machine.
-const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
+const WAIT_TIMEOUT: Duration = Duration::from_mins(1);
 /// Keeps the story short. Without it, a member tolerates pauses of 2 s, and waits for longer.
 const FASTEST_HEARTBEAT: Duration = Duration::from_millis(10);
 /// The one-way delay of every link.

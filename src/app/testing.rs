@@ -183,7 +183,7 @@ impl TestCluster {
     pub fn builder(size: usize) -> TestClusterBuilder {
         assert!(size > 0, "a test cluster needs at least 1 member, and 3 to fail over: got 0");
         let configure: Configure = Box::new(|_, builder| builder);
-        TestClusterBuilder { size, seed: 0, configure, leader_timeout: Duration::from_secs(60) }
+        TestClusterBuilder { size, seed: 0, configure, leader_timeout: Duration::from_mins(1) }
     }
 
     /// The names of all members, running or not.

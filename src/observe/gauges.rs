@@ -33,7 +33,7 @@ const FAILURE_CODES: [&str; 6] =
     ["timeout", "connection_refused", "connection_closed", "unreachable", "tls", "malformed_reply"];
 
 /// The length of `Lag`'s `current` and `previous` windows, each of which keeps its largest lag.
-const LAG_WINDOW: Duration = Duration::from_secs(60);
+const LAG_WINDOW: Duration = Duration::from_mins(1);
 
 /// The live metrics of one group on one node, such as its role, term and heartbeat counts. The
 /// node's event loop updates them without locks or allocations; any thread may read them.

@@ -24,11 +24,11 @@ pub(crate) const VERSION: u64 = 1;
 
 /// The bounds of the wait before a retry, which doubles. Readers need them to tell what is overdue.
 pub(crate) const FIRST_BACKOFF_MAX: Duration = Duration::from_secs(10);
-pub(crate) const BACKOFF_MAX: Duration = Duration::from_secs(300);
+pub(crate) const BACKOFF_MAX: Duration = Duration::from_mins(5);
 /// The longest time that a run's last attempt is delayed so that another member can make it.
-pub(crate) const MOVE_WAIT_MAX: Duration = Duration::from_secs(3600);
+pub(crate) const MOVE_WAIT_MAX: Duration = Duration::from_hours(1);
 /// The longest time that a job which keeps crashing waits for a crashed member to return.
-pub(crate) const VICTIM_WAIT_MAX: Duration = Duration::from_secs(60);
+pub(crate) const VICTIM_WAIT_MAX: Duration = Duration::from_mins(1);
 
 /// Fields that a later release added, which are written back unchanged.
 type UnknownFields = serde_json::Map<String, serde_json::Value>;

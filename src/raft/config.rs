@@ -21,7 +21,7 @@ pub const LATENESS_MAX: Duration = Duration::from_millis(5);
 /// The shortest process or network pause that [`Timing::tolerating`] accepts as its argument.
 pub const TOLERANCE_MIN: Duration = Duration::from_millis(10);
 /// The longest process or network pause that [`Timing::tolerating`] accepts as its argument.
-pub const TOLERANCE_MAX: Duration = Duration::from_secs(300);
+pub const TOLERANCE_MAX: Duration = Duration::from_mins(5);
 /// The largest valid [`Config::fence_floor`], the number above which a new cluster's terms begin.
 /// It is limited because a member at term 0 refuses a message that is 2^32 terms ahead as damaged.
 pub const FENCE_FLOOR_MAX: u64 = 1 << 31;

@@ -24,7 +24,7 @@ use crate::host::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError, Weak};
 const FLUSH_LIMIT: Duration = Duration::from_secs(3);
 /// Three times the default timeout of an OTLP exporter.
 const EXPORT_OVERDUE: Duration = Duration::from_secs(30);
-const WARNING_INTERVAL: Duration = Duration::from_secs(60);
+const WARNING_INTERVAL: Duration = Duration::from_mins(1);
 /// Each priority above `Routine` has room for at least this many spans.
 const URGENT_QUEUE_MIN: usize = 4096;
 

@@ -95,7 +95,7 @@ pub struct SpansBuilder {
 
 /// The limit on backdating a span's start, because a viewer's search misses spans that began long
 /// ago. The true durations are attributes.
-const BACK_DATED_MAX: Duration = Duration::from_secs(3600);
+const BACK_DATED_MAX: Duration = Duration::from_hours(1);
 
 /// The default rate limit on traced elections, per group: [`SpansBuilder::elections_per_minute`].
 pub const ELECTIONS_PER_MINUTE: u32 = 30;

@@ -13,7 +13,7 @@ use crate::support::waiting::until;
 
 /// The clock of `n0` is an hour ahead of the others.
 fn shift(request: &Request, clock: Duration) -> Duration {
-    const HOUR: Duration = Duration::from_secs(3600);
+    const HOUR: Duration = Duration::from_hours(1);
     match (request.from.node.as_str(), request.to.as_str()) {
         (_, "n0") => clock + HOUR,
         ("n0", _) => clock - HOUR,

@@ -281,7 +281,7 @@ async fn only_a_drain_that_drops_work_warns() {
         let work = async |lead: hustings::elector::Leadership| loop {
             begun.notify_one();
             tokio::time::sleep(Duration::from_millis(job_ms)).await;
-            lead.sleep(Duration::from_secs(60)).await?;
+            lead.sleep(Duration::from_mins(1)).await?;
         };
 
         elector.while_leader_until(begun.notified(), work).await.expect("an orderly end");

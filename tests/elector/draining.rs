@@ -18,7 +18,7 @@ use crate::support::virtual_time;
 use crate::support::waiting::{patiently, until};
 use tokio::time::Instant;
 
-const HOUR: Duration = Duration::from_secs(3600);
+const HOUR: Duration = Duration::from_hours(1);
 
 /// Three members whose work is one job, which runs until the test finishes it.
 struct Jobs {

@@ -185,7 +185,7 @@ fn the_wait_is_bounded_without_a_tokio_runtime() {
         if let Poll::Ready(result) = poll(new.as_mut()) {
             break assert_eq!(refusal(result), Some(FenceRefusal::Busy));
         }
-        assert!(began.elapsed() < Duration::from_secs(60), "it hangs");
+        assert!(began.elapsed() < Duration::from_mins(1), "it hangs");
         std::thread::yield_now();
     }
 }

@@ -7,7 +7,7 @@ use hustings::record::MEMBERS_MAX;
 use hustings::types::{ClusterId, NodeId};
 
 /// The longest time that a configuration may have.
-const HOUR: Duration = Duration::from_secs(3600);
+const HOUR: Duration = Duration::from_hours(1);
 
 fn config() -> Config {
     let name = |n: &str| NodeId::new(n).expect("a name");

@@ -527,7 +527,7 @@ fn assert_a_lower_priority_leads(seeds: std::ops::Range<u64>) {
                     .filter(|at| *at != favourite && *at != (favourite + 1) % 5)
                     .for_each(|at| cluster.partition(favourite, at));
             }
-            _ => cluster.pause(favourite, Duration::from_secs(60)),
+            _ => cluster.pause(favourite, Duration::from_mins(1)),
         }
         cluster.crash(leader, if draw(2) == 0 { Death::Killed } else { Death::Vanished });
 

@@ -116,7 +116,7 @@ fn verify_refreshes_old_modification_times_once_a_day() {
     let dir = dir_with_state();
     let mut storage = open(dir.path());
     storage.load(&main_group()).expect("a sound disk");
-    let days_ago = std::time::SystemTime::now() - Duration::from_secs(3 * 24 * 3600);
+    let days_ago = std::time::SystemTime::now() - Duration::from_hours(3 * 24);
     let files = [file_in(dir.path()), dir.path().join("lock")];
     let modified_at = |file: &PathBuf| {
         fs::metadata(file).and_then(|metadata| metadata.modified()).expect("a date")
@@ -131,11 +131,7 @@ fn verify_refreshes_old_modification_times_once_a_day() {
 
     storage.verify().expect("nothing is wrong");
     for file in &files {
-        assert!(
-            modified_at(file) > days_ago + Duration::from_secs(2 * 24 * 3600),
-            "{}",
-            file.display()
-        );
+        assert!(modified_at(file) > days_ago + Duration::from_hours(2 * 24), "{}", file.display());
     }
 
     let today = files.each_ref().map(modified_at);

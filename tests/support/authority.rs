@@ -102,7 +102,7 @@ impl Authority {
 
     /// Returns TLS settings whose certificate expires in `days` days and one hour.
     pub fn ending_in(&self, days: u32, names: &[&str]) -> Tls {
-        let hours = Duration::from_secs(3600) * (days * 24 + 1);
+        let hours = Duration::from_hours(1) * (days * 24 + 1);
         let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).expect("after 1970");
         let (certificate, key) = self.issue_until(names, date_time_ymd(1970, 1, 1) + now + hours);
         Tls::from_pem(self.pem(), certificate, key).expect("they fit")

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 /// The timeout of a wait. Only a hang should reach it, even on a busy machine.
-pub const PATIENCE: Duration = Duration::from_secs(60);
+pub const PATIENCE: Duration = Duration::from_mins(1);
 const POLL_INTERVAL_MIN: Duration = Duration::from_millis(2);
 const POLL_INTERVAL_MAX: Duration = Duration::from_millis(100);
 

@@ -37,7 +37,7 @@ const NAMES: [&str; 3] = ["a", "b", "c"];
 const CHILD_RUN_MIN: Duration = Duration::from_millis(5500);
 /// Trials are spread over the default interval between heartbeats.
 const HEARTBEAT: Duration = Duration::from_millis(250);
-const TIMEOUT: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_mins(1);
 /// A short run, for `cargo test --benches`.
 const SMOKE_TEST_ARGUMENTS: &str = "2 no-etcd";
 

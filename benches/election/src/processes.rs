@@ -42,7 +42,7 @@ const PHASE_WINDOW: Duration = Duration::from_millis(100);
 /// The longest wait for a leader to adapt its heartbeat interval. The trial then starts anyway.
 const ADAPTATION_TIMEOUT: Duration = Duration::from_secs(22);
 /// The limit for any other wait, after which the measurement fails.
-const TIMEOUT: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_mins(2);
 
 /// A way to remove the leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -9,7 +9,7 @@ pub const TIMEOUT: Duration = Duration::from_millis(150);
 /// The one-way delay of a message. tokio's timers have no finer resolution.
 pub const LINK_DELAY: Duration = Duration::from_millis(1);
 /// The virtual time after which a cluster without a leader fails the benchmark.
-pub const ELECTION_LIMIT: Duration = Duration::from_secs(60);
+pub const ELECTION_LIMIT: Duration = Duration::from_mins(1);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Settings {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crate::time::{When, clock, date, length, nanos};
 
-const DAY: Duration = Duration::from_secs(24 * 3600);
+const DAY: Duration = Duration::from_hours(24);
 
 /// A moment by the wall clock, in nanoseconds since 1970.
 ///
@@ -113,7 +113,7 @@ mod tests {
 
     #[test]
     fn a_long_duration_is_in_days() {
-        let minutes = |minutes: u64| spoken(Duration::from_secs(minutes * 60));
+        let minutes = |minutes: u64| spoken(Duration::from_mins(minutes));
 
         assert_eq!(minutes(24 * 60 - 1), "23 h 59 min");
         assert_eq!(minutes(25 * 60), "1 day 1 h");

@@ -18,7 +18,7 @@ use crate::client::HttpClient;
 use crate::processes::{Addresses, Processes};
 
 /// The longest wait for a task or for a new leader.
-const TIMEOUT: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_mins(1);
 /// The number of concurrent clients.
 const CLIENTS: usize = 8;
 /// The number of consecutive tasks that share a trace.

@@ -16,7 +16,7 @@ pub const CLUSTER: &str = "agents";
 pub const GROUP: &str = "main";
 
 /// The limit for a whole example.
-const TIMEOUT: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_mins(1);
 
 /// Starts the member and runs `work` with it. Then shuts it down, and flushes its telemetry.
 pub async fn with_elector<W, F>(addresses: &Addresses, dir: &Path, work: W) -> Result<(), BoxError>

@@ -51,7 +51,7 @@ impl Retry {
     /// after each further failure, up to 60 s.
     #[must_use]
     pub const fn times(retries: u32) -> Retry {
-        Retry { retries, first: Duration::from_secs(1), longest: Duration::from_secs(60) }
+        Retry { retries, first: Duration::from_secs(1), longest: Duration::from_mins(1) }
     }
 
     /// Waits for `first` after the first failure, and twice as long after each further one, up to

@@ -24,7 +24,7 @@ use crate::observe::work_state::WorkFailure;
 use crate::raft::types::error_marker::{Marked, Marker};
 
 /// A step that runs this long is logged.
-const SLOW_STEP: Duration = Duration::from_secs(600);
+const SLOW_STEP: Duration = Duration::from_mins(10);
 
 /// A step's fencing token, idempotency key and outgoing headers, which [`Task::run`] passes to it.
 #[derive(Clone)]

@@ -14,7 +14,7 @@ use crate::observe::work_state::WorkFailure;
 use crate::raft::event::LossOfLeader;
 
 /// The longest wait for other steps. Without it, steps that await each other would deadlock.
-const TURN_WAIT_MAX: Duration = Duration::from_secs(600);
+const TURN_WAIT_MAX: Duration = Duration::from_mins(10);
 
 tokio::task_local! {
     /// Set while a step is polled, so that the steps inside it do not wait for it.

@@ -12,7 +12,7 @@ use super::schedule::Schedule;
 use crate::observe::job_table::{DueRange, Entry, Loss, Reason, WallTime};
 
 /// The tolerated clock skew. A leader waits out a smaller difference, and reports a larger one.
-pub(super) const FAR: Duration = Duration::from_secs(60);
+pub(super) const FAR: Duration = Duration::from_mins(1);
 /// A longer time without a scheduler is downtime, whose due times are not all made up.
 pub(super) const HANDOVER_MAX: Duration = Duration::from_secs(5);
 /// A draining leader confirms this often that it still holds a job back.

@@ -10,7 +10,7 @@ use crate::observe::job_table::WallTime;
 const JOBS_MAX: usize = 128;
 const NAME_LEN_MAX: usize = 64;
 /// A job with a period of at least this is *rare*: no later run soon makes up for a lost one.
-pub(super) const RARE_PERIOD: Duration = Duration::from_secs(3600);
+pub(super) const RARE_PERIOD: Duration = Duration::from_hours(1);
 
 /// An invalid job or list of jobs. The text names the cause and the remedy.
 #[derive(Clone, PartialEq, Eq, thiserror::Error)]

@@ -16,7 +16,7 @@ use crate::observe::job_table::WallTime;
 
 pub(super) const TEXT_LEN_MAX: usize = 256;
 const PERIOD_MIN: Duration = Duration::from_secs(1);
-const PERIOD_MAX: Duration = Duration::from_secs(366 * 24 * 3600);
+const PERIOD_MAX: Duration = Duration::from_hours(366 * 24);
 const EXAMPLES: &str =
     "Use five cron fields such as `30 2 * * *`, a name such as `@daily`, or a period such as `15m`";
 const DISPUTED_DAYS: &str = "cron implementations disagree on whether a date must match one day \

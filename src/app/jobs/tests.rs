@@ -22,9 +22,9 @@ use crate::observe::job_table::{Action, Outcome, Reason, Table, VERSION, WallTim
 use crate::raft::types::{Time, TraceContext};
 
 const SECOND: Duration = Duration::from_secs(1);
-const MINUTE: Duration = Duration::from_secs(60);
-const HOUR: Duration = Duration::from_secs(3600);
-const DAY: Duration = Duration::from_secs(24 * 3600);
+const MINUTE: Duration = Duration::from_mins(1);
+const HOUR: Duration = Duration::from_hours(1);
+const DAY: Duration = Duration::from_hours(24);
 
 fn at(text: &str) -> WallTime {
     humantime::parse_rfc3339(text).unwrap().into()

@@ -13,7 +13,7 @@ use crate::member::elector::StartWhen;
 use crate::raft::types::passwords::address_without_password;
 
 /// The longest accepted duration. A longer one is most likely a wrong unit: `5M` is five months.
-const DURATION_MAX: Duration = Duration::from_secs(7 * 24 * 3600);
+const DURATION_MAX: Duration = Duration::from_hours(7 * 24);
 
 /// A value of any format. Integers and booleans are kept as text.
 #[derive(Debug)]

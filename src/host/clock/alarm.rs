@@ -14,7 +14,7 @@ use crate::raft::types::Time;
 
 /// The longest single sleep: far below any system call's limit, and far above every deadline.
 #[cfg(target_os = "linux")]
-const SLEEP_MAX: Duration = Duration::from_secs(3600);
+const SLEEP_MAX: Duration = Duration::from_hours(1);
 
 /// Fires at one deadline on the protocol's clock. One thread waits; any thread may set it.
 #[derive(Debug)]
@@ -122,18 +122,18 @@ mod tests {
         let (rang, rings) = mpsc::channel();
         std::thread::spawn(move || {
             // The machine sleeps for an hour after the first reading of the clock.
-            let deadline = Time::ZERO + Duration::from_secs(3600);
+            let deadline = Time::ZERO + Duration::from_hours(1);
             let time = Cell::new(Time::ZERO);
             wait_for(&Mutex::new(deadline), &Condvar::new(), || time.replace(deadline));
             rang.send(())
         });
-        rings.recv_timeout(Duration::from_secs(60)).expect("it does not wait for another hour");
+        rings.recv_timeout(Duration::from_mins(1)).expect("it does not wait for another hour");
     }
 
     #[test]
     fn another_thread_can_move_the_deadline_forward() {
         for alarm in both().map(Arc::new) {
-            alarm.set(clock::now() + Duration::from_secs(3600));
+            alarm.set(clock::now() + Duration::from_hours(1));
             let waits = std::thread::spawn({
                 let alarm = alarm.clone();
                 move || alarm.wait()

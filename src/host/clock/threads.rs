@@ -227,7 +227,7 @@ mod tests {
             let begun = Instant::now();
             let late = clock.timeout_on_thread(limit, std::future::pending::<()>()).await;
             let early =
-                clock.timeout_on_thread(Duration::from_secs(3600), std::future::ready(7)).await;
+                clock.timeout_on_thread(Duration::from_hours(1), std::future::ready(7)).await;
             sender.send((late, early, begun.elapsed() >= limit)).expect("it is awaited");
         };
         Clock::default().thread("test", body).expect("a thread");

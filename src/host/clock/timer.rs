@@ -141,7 +141,7 @@ mod tests {
         let (began, sleeps_at) = (tokio::time::Instant::now(), Duration::from_millis(120));
         let now = || match began.elapsed() {
             awake if awake < sleeps_at => Time::ZERO + awake,
-            awake => Time::ZERO + awake + Duration::from_secs(3600),
+            awake => Time::ZERO + awake + Duration::from_hours(1),
         };
 
         sleep_until(Time::ZERO + Duration::from_millis(2600), now).await;
@@ -161,7 +161,7 @@ mod tests {
     #[tokio::test]
     async fn a_new_deadline_replaces_the_old_one() {
         let mut timer = Timer::new();
-        let far = clock::now() + Duration::from_secs(3600);
+        let far = clock::now() + Duration::from_hours(1);
         tokio::select! {
             biased;
             () = timer.until(far) => panic!("an hour has not passed"),

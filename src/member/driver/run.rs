@@ -39,7 +39,7 @@ const SEND_YIELDS: usize = 2;
 const CATCH_UP_YIELDS: usize = 16;
 /// The retry interval for groups that queue to campaign, since not every call ends with mail.
 const QUEUE_POLL: Duration = Duration::from_millis(5);
-const REFUSALS_LOGGED_EVERY: Duration = Duration::from_secs(60);
+const REFUSALS_LOGGED_EVERY: Duration = Duration::from_mins(1);
 /// The time that the last calls get to finish in a shutdown.
 const CALLS_MAX: Duration = Duration::from_millis(300);
 /// The time that the transport gets to close its connections.

@@ -434,7 +434,7 @@ mod tests {
     async fn a_new_leader_waits_one_lease_for_the_voters_that_a_removal_needs() {
         let slow = remove_leader(Duration::from_millis(200)).await;
         assert!(slow.as_ref().is_ok_and(|done| done.ends_with("no longer a member")), "{slow:?}");
-        let silent = remove_leader(Duration::from_secs(60)).await;
+        let silent = remove_leader(Duration::from_mins(1)).await;
         assert_eq!(silent, Err(NotDone::Refused(MembershipRefused::WouldLoseQuorum.to_string())));
     }
 }

@@ -18,7 +18,7 @@ use crate::raft::types::{NodeId, Time};
 /// The default silence after which the leader removes a member that joined automatically: see
 /// [`ElectorBuilder::remove_after`](super::ElectorBuilder::remove_after). It is longer than it
 /// takes to replace a Kubernetes node, or to fix an image that does not start.
-pub const REMOVE_AFTER: Duration = Duration::from_secs(600);
+pub const REMOVE_AFTER: Duration = Duration::from_mins(10);
 pub(super) const REMOVE_AFTER_MIN: Duration = Duration::from_secs(1);
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// The delay before a node's failed change is retried, so that it does not block other changes.
@@ -279,7 +279,7 @@ fn ordinal_key(member: &MemberView) -> (usize, &NodeId) {
 mod tests {
     use super::*;
 
-    const LIMIT: Duration = Duration::from_secs(60);
+    const LIMIT: Duration = Duration::from_mins(1);
 
     fn name(name: &str) -> NodeId {
         NodeId::new(name).expect("a name")

@@ -22,7 +22,7 @@ use crate::raft::types::{NodeId, Term, Time, millis};
 /// The longest wait for the driver to return the state of the members.
 const STATE_TIMEOUT: Duration = Duration::from_secs(1);
 /// A job that no leader declares is listed for this long.
-const UNDECLARED_LISTED: Duration = Duration::from_secs(7 * 24 * 3600);
+const UNDECLARED_LISTED: Duration = Duration::from_hours(7 * 24);
 
 impl Elector {
     /// Returns this member's verdict, its conditions, and the state of its work and its jobs.

@@ -9,7 +9,7 @@ pub const RETRY_MIN: Duration = Duration::from_millis(100);
 /// The longest delay before failed work is retried: the cap of the exponential backoff.
 pub const RETRY_MAX: Duration = Duration::from_secs(5);
 /// For this long, a failure ranks a member behind the others, and makes the next one a repeat.
-pub(crate) const RECENT: Duration = Duration::from_secs(600);
+pub(crate) const RECENT: Duration = Duration::from_mins(10);
 /// Work that finishes after this long is run again without a backoff.
 pub(super) const FULL_RUN: Duration = Duration::from_secs(1);
 

@@ -21,7 +21,7 @@ const ASK_EVERY: Duration = Duration::from_secs(1);
 /// turn, within this time.
 const TIE_WAIT: Duration = Duration::from_secs(2);
 /// The longest wait for a restarted member, which covers a database's failover.
-const RETURN_LIMIT: Duration = Duration::from_secs(300);
+const RETURN_LIMIT: Duration = Duration::from_mins(5);
 /// The limit while no member can run the work, and another replica would still serve requests.
 const RETURN_LIMIT_IN_OUTAGE: Duration = Duration::from_secs(30);
 

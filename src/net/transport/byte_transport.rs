@@ -19,7 +19,7 @@ use crate::raft::types::{NodeId, Time, TraceContext};
 const ERROR_LEN_MAX: usize = 256;
 /// Failures for less than this are taken for a restart of the recipient.
 const WARN_AFTER: Duration = Duration::from_secs(5);
-const WARN_EVERY: Duration = Duration::from_secs(60);
+const WARN_EVERY: Duration = Duration::from_mins(1);
 
 type SendError = Box<dyn Error + Send + Sync>;
 type SendFn = dyn Fn(Recipient, Bytes) -> Boxed<'static, Result<Bytes, SendError>> + Send + Sync;

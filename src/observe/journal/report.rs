@@ -19,7 +19,7 @@ use crate::raft::event::Role;
 use crate::raft::types::millis;
 
 /// An identical failed start is recorded at most this often, or a restart loop would fill the file.
-const REPEAT_AFTER: Duration = Duration::from_secs(60);
+const REPEAT_AFTER: Duration = Duration::from_mins(1);
 /// An upper bound on the length of a failed start's line, in bytes.
 const TAIL_LEN: u64 = 8 * 1024;
 

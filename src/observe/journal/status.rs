@@ -16,7 +16,7 @@ use crate::raft::types::{GroupId, Time};
 
 /// An unchanged status is written again this often. Otherwise one that lasts, as in a deadlock,
 /// would be lost when its line is rotated away.
-const REPEAT_EVERY: Duration = Duration::from_secs(60);
+const REPEAT_EVERY: Duration = Duration::from_mins(1);
 
 #[derive(Debug, Clone)]
 pub(super) struct Status {

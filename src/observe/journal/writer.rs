@@ -56,7 +56,7 @@ pub(super) fn dropped_line(lost: u64) -> Vec<u8> {
 pub(super) const BUFFER_KEPT: usize = 64 * 1024;
 
 /// The lifetime of an anchor: the wall and monotonic clocks drift by some milliseconds an hour.
-const ANCHOR_AGE_MAX: Duration = Duration::from_secs(3600);
+const ANCHOR_AGE_MAX: Duration = Duration::from_hours(1);
 /// The deviation of the wall clock from the anchor's prediction at which a new anchor is taken.
 const ANCHOR_ERROR_MAX: Duration = Duration::from_millis(100);
 

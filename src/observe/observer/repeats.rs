@@ -14,7 +14,7 @@ use crate::raft::message::{Identity, RequestKind};
 use crate::raft::types::{ClusterId, GroupId, NodeId, Time};
 
 /// The time for which an event suppresses its repeats, and the interval between counts.
-const PERIOD: Duration = Duration::from_secs(60);
+const PERIOD: Duration = Duration::from_mins(1);
 /// The limit of held-back events: more than one election among many members produces.
 const PENDING_MAX: usize = 128;
 /// The number of distinct events remembered per node.

@@ -261,7 +261,7 @@ impl Timing {
 const MARGIN_MIN: Duration = Duration::from_millis(1);
 const MARGIN_MAX: Duration = Duration::from_millis(50);
 pub(super) const MILLION: u64 = 1_000_000;
-const HOUR: Duration = Duration::from_secs(3600);
+const HOUR: Duration = Duration::from_hours(1);
 
 /// Returns the [`Timing::margin`] for a lease of this length.
 pub(crate) fn margin_of(lease: Duration) -> Duration {

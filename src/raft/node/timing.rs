@@ -23,7 +23,7 @@ use crate::raft::config::Timing;
 use crate::raft::event::PersistCause;
 
 /// The longest wait for disks that are known to be slow, unless the timing is slower still.
-const SLOW_DISK_WAIT: Duration = Duration::from_secs(60);
+const SLOW_DISK_WAIT: Duration = Duration::from_mins(1);
 
 impl Common {
     /// Adopts the leader's timing, and returns whether the timing changed. `has_same`: both nodes

@@ -320,7 +320,7 @@ fn check_lease_is_granted(step: &Step<'_>, leadership: &Leadership) -> CheckResu
 }
 
 /// A leader must commit its no-op within this time or this many election timeouts, if longer.
-const ESTABLISH_TIME_MAX: Duration = Duration::from_secs(60);
+const ESTABLISH_TIME_MAX: Duration = Duration::from_mins(1);
 const ESTABLISH_TIMEOUTS_MAX: u32 = 16;
 
 /// E8: a leader whose no-op is not committed in time resigns.

@@ -4,8 +4,8 @@ use std::fmt;
 use std::time::{Duration, Instant};
 
 /// The first interval between two warnings. It doubles with each warning.
-const WARNING_INTERVAL_MIN: Duration = Duration::from_secs(60);
-const WARNING_INTERVAL_MAX: Duration = Duration::from_secs(3600);
+const WARNING_INTERVAL_MIN: Duration = Duration::from_mins(1);
+const WARNING_INTERVAL_MAX: Duration = Duration::from_hours(1);
 
 /// The failed exports of one signal to one collector since the last logged recovery.
 #[derive(Debug, Default)]

@@ -34,7 +34,7 @@ const EVENTS_MAX: usize = 60;
 const OPEN_MAX: usize = 1024;
 /// Jaeger warns of a duration of zero as negative. On Windows, `SystemTime` has steps of 100 ns.
 const DURATION_MIN: Duration = Duration::from_nanos(if cfg!(windows) { 100 } else { 1 });
-const STALE_AFTER: Duration = Duration::from_secs(600);
+const STALE_AFTER: Duration = Duration::from_mins(10);
 /// The number of recent traces whose anchor is kept, so that all spans of a trace share one.
 const ANCHORS_MAX: usize = 16;
 

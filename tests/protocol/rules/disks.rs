@@ -445,7 +445,7 @@ fn bootstrap_starts_above_the_term_floor() {
         "an old lease may still run"
     );
 
-    a.pass(Duration::from_secs(60));
+    a.pass(Duration::from_mins(1));
     assert!(verdict(&a.request_vote("b", 50, id(0, 0))).is_granted());
 
     // The floor does not apply to a new disk that joins a running cluster.

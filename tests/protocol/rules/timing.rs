@@ -157,7 +157,7 @@ fn volatile_members_refuse_a_different_timing() {
 fn a_volatile_member_gives_no_promise_during_its_quarantine() {
     let mut a = abc().with(|setup| setup.config.volatile = true).quarantined().start();
     assert_eq!(acked(&a.heartbeat("b", 1)).0, Duration::ZERO);
-    a.pass(Duration::from_secs(60));
+    a.pass(Duration::from_mins(1));
     assert!(acked(&a.heartbeat("b", 1)).0 > Duration::ZERO);
 }
 

@@ -114,7 +114,7 @@ impl TurmoilCluster {
             .tick_duration(TICK)
             .min_message_latency(TICK)
             .max_message_latency(TICK.max(plan.round_trip / 2))
-            .simulation_duration(Duration::from_secs(86_400))
+            .simulation_duration(Duration::from_hours(24))
             .tcp_capacity(1024)
             .build();
 

@@ -14,7 +14,7 @@ use hustings::elector::BoxError;
 use hustings::internal::sim::run_parallel;
 use hustings::internal::sim::stack::{Endurance, Surroundings, endure};
 
-const HOUR: Duration = Duration::from_secs(3600);
+const HOUR: Duration = Duration::from_hours(1);
 
 fn main() -> Result<(), BoxError> {
     let mut numbers = std::env::args().skip(1).map(|text| text.parse());

@@ -33,7 +33,7 @@ use group::GroupTrial;
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
 /// The default deadline, on top of `--watch`.
-const WAIT_DEFAULT: Duration = Duration::from_secs(300);
+const WAIT_DEFAULT: Duration = Duration::from_mins(5);
 /// A member that has crashed has this long to come back and be drained.
 const RESTART_WAIT: Duration = Duration::from_secs(15);
 
@@ -290,7 +290,7 @@ fn say(line: &str) {
 }
 
 fn parse_duration(text: &str) -> Result<Duration, &'static str> {
-    let range = Duration::from_secs(1)..=Duration::from_secs(30 * 24 * 3600);
+    let range = Duration::from_secs(1)..=Duration::from_hours(30 * 24);
     let duration = humantime::parse_duration(text).ok().filter(|it| range.contains(it));
     duration.ok_or("expected a duration from 1s to 30days, such as 30s or 5m")
 }

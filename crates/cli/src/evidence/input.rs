@@ -37,9 +37,9 @@ use live::{LiveJournals, MissingJournal};
 use scan::{Flaws, Scan};
 use selection::{Selection, Window};
 
-const SINCE_DEFAULT: Duration = Duration::from_secs(3600);
+const SINCE_DEFAULT: Duration = Duration::from_hours(1);
 /// The time before and after a trace that is searched for related traces.
-const TRACE_MARGIN: Duration = Duration::from_secs(600);
+const TRACE_MARGIN: Duration = Duration::from_mins(10);
 
 /// The arguments that select the input of a report.
 #[derive(Debug, Default, Args)]

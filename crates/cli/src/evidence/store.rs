@@ -90,7 +90,7 @@ impl TraceKind<'_> {
             // Long tasks are common, and their traces large.
             TraceKind::Agents => &[5, 60, DAY],
         };
-        let length = |minutes: u64| Duration::from_secs(minutes * 60);
+        let length = |minutes: u64| Duration::from_mins(minutes);
         let before = |minutes| range.from.before(length(minutes));
         let all =
             StartFilter { range: Range { from: before(minutes[0]), ..range }, min_duration: None };

@@ -18,7 +18,7 @@ use crate::support::electors::node;
 use crate::support::site::{Site, start_one, stop};
 use crate::support::waiting::until;
 
-const LONG: Duration = Duration::from_secs(300);
+const LONG: Duration = Duration::from_mins(5);
 const SHORT: Duration = Duration::from_secs(1);
 
 /// The behaviour of the job `report`.

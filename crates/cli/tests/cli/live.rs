@@ -186,7 +186,7 @@ fn journal_answer(node: &str, time: Duration) -> hyper::http::response::Builder 
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_current_time_is_taken_from_the_members_clocks() {
-    const BEHIND: Duration = Duration::from_secs(3 * 24 * 3600);
+    const BEHIND: Duration = Duration::from_hours(3 * 24);
     let site = Site::new();
     let (status, journal) = recorded(&site).await;
     let time = UNIX_EPOCH.elapsed().expect("after 1970") - BEHIND;

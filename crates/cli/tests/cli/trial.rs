@@ -21,7 +21,7 @@ use crate::support::waiting::until;
 
 /// A schedule that is due only on 29 February.
 const RARELY: &str = "17 3 29 2 *";
-const HOUR: Duration = Duration::from_secs(3600);
+const HOUR: Duration = Duration::from_hours(1);
 
 /// `n0` leads, `n1` has no application yet, and `n2` is a witness.
 struct TrialCluster {

@@ -247,7 +247,7 @@ fn too_many_other_records_are_reported_and_leave_every_objective_undecided() {
     let first = history.span().0;
     let kept = records.iter().filter(|record| record.wall >= Some(first.0)).count();
     assert_eq!((history.events.len(), history.left_out as usize), (kept, records.len() - kept));
-    assert!(first.since(Moment(START * 1_000_000_000)) > Duration::from_secs(600));
+    assert!(first.since(Moment(START * 1_000_000_000)) > Duration::from_mins(10));
     assert!(history.left_out_note().is_some_and(|note| note.contains(&first.to_string())));
     for objective in Objective::parse(objectives).expect("objectives") {
         assert_eq!(objective.judge(&stats(&history)).verdict(), ObjectiveVerdict::Undecided);

@@ -13,7 +13,7 @@ use tokio::time::sleep;
 
 use super::incidents::whole;
 
-const MINUTE: Duration = Duration::from_secs(60);
+const MINUTE: Duration = Duration::from_mins(1);
 
 fn read(text: &[u8], since: Option<Moment>) -> History {
     let mut histories = Histories::default();

@@ -11,7 +11,7 @@ use crate::support::samples;
 
 /// A terminal of 24 rows also shows the next prompt.
 pub(super) const ROWS_MAX: usize = 23;
-const NEAR: Duration = Duration::from_secs(15 * 60);
+const NEAR: Duration = Duration::from_mins(15);
 
 /// Returns the rows that `hustings why` takes in a terminal of 80 columns.
 pub(super) fn rows(review: &Review) -> usize {

@@ -235,8 +235,8 @@ fn the_work_and_the_lease_are_unobserved_where_the_leaders_records_are_missing()
     let after = stats(&history(signs_and_then(3600..3601, Some)).expect("a group"));
 
     let slack = Duration::from_secs(10);
-    assert!(after.work_unobserved() >= Duration::from_secs(3600), "{after:?}");
+    assert!(after.work_unobserved() >= Duration::from_hours(1), "{after:?}");
     assert!(after.worked < before.worked + slack && after.exclusive < before.exclusive + slack);
     // A member cannot lead twice in one term.
-    assert!(after.led >= Duration::from_secs(3600));
+    assert!(after.led >= Duration::from_hours(1));
 }

@@ -37,7 +37,7 @@ const POST_TOPIC: &str =
 /// The pause between an agent's polls of the board.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// The limit for the whole run, which normally takes seconds.
-const TIMEOUT: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_mins(1);
 
 /// One entry for each agent and topic, and the context of the span that wrote it.
 const TABLES: &str = "

@@ -311,7 +311,7 @@ async fn set_delay(
 ) -> Result<(), BoxError> {
     let started = Instant::now();
     let path = format!("/think/{ms}");
-    while started.elapsed() < Duration::from_secs(60) {
+    while started.elapsed() < Duration::from_mins(1) {
         let address = &addresses.http[agent];
         let response =
             client.request(Method::POST, address, &path, HeaderMap::new(), String::new()).await;

@@ -10,7 +10,7 @@ use crate::raft::types::{Time, TraceContext};
 
 /// A continuous job has recovered after twice the length of its failed attempt, within these bounds.
 const RECOVERY_MIN: Duration = Duration::from_secs(15);
-const RECOVERY_MAX: Duration = Duration::from_secs(600);
+const RECOVERY_MAX: Duration = Duration::from_mins(10);
 /// A run that takes at most this long does not noticeably delay a move.
 const SHORT_RUN: Duration = Duration::from_secs(10);
 

@@ -13,9 +13,9 @@ use crate::observe::job_table::{ClockFault, Entry, Loss, Outcome, Reason, Table,
 use crate::raft::types::{NodeId, Time};
 
 /// A clock fault is reported for at least this long, so that an alert sees it.
-const CLOCK_FAULT_MIN: Duration = Duration::from_secs(600);
+const CLOCK_FAULT_MIN: Duration = Duration::from_mins(10);
 /// An ordered run is dropped if no leader has touched it for this long, as after a rollback.
-const ORDER_LIFETIME: Duration = Duration::from_secs(24 * 3600);
+const ORDER_LIFETIME: Duration = Duration::from_hours(24);
 
 impl Machine {
     pub(in crate::app::jobs) fn new(

@@ -20,7 +20,7 @@ use crate::raft::types::Time;
 const STOP_TIME: Duration = Duration::from_secs(10);
 /// An *ordered* move (an operator's, failback, balancing) holds new runs back. They start after all
 /// when it has waited this long, since a run may hang for ever.
-const HOLD_MAX: Duration = Duration::from_secs(3600);
+const HOLD_MAX: Duration = Duration::from_hours(1);
 
 /// Whether the continuous jobs go on although `lead` was asked to stop.
 #[must_use]

@@ -153,7 +153,7 @@ impl BlockFile for LockedFile {
     }
 }
 
-const DAY: Duration = Duration::from_secs(24 * 3600);
+const DAY: Duration = Duration::from_hours(24);
 
 #[derive(Debug)]
 pub(super) struct OsDirectory {

@@ -15,7 +15,7 @@ use crate::raft::types::{NodeId, Time};
 
 /// The longest wait for a value's commit. A leader may last although the disks hang, because
 /// heartbeats need no disk. This needs no timer: the step of each heartbeat checks it.
-const PROCLAIM_TIMEOUT: Duration = Duration::from_secs(60);
+const PROCLAIM_TIMEOUT: Duration = Duration::from_mins(1);
 
 impl Waiter {
     /// Answers the call if the step has decided its outcome. Returns whether it has.

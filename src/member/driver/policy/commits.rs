@@ -15,11 +15,11 @@ use crate::raft::types::{NodeId, Time};
 
 /// For this long after it has resigned, a member is the last choice as successor. This is also the
 /// longest wait before it resigns again.
-const PENALTY: Duration = Duration::from_secs(600);
+const PENALTY: Duration = Duration::from_mins(10);
 /// The factor by which that wait grows, so that a fault on all members causes few elections.
 const BACKOFF_FACTOR: u32 = 4;
 /// After this long without a resignation, the wait is the shortest again.
-const BACKOFF_MEMORY: Duration = Duration::from_secs(3600);
+const BACKOFF_MEMORY: Duration = Duration::from_hours(1);
 
 #[derive(Debug, Default)]
 pub(crate) struct Commits {

@@ -17,7 +17,7 @@ use crate::raft::types::Time;
 const STABLE_PERIOD_MIN: Duration = Duration::from_secs(10);
 /// The stable period for a new leader whose predecessor had just used a shortened interval.
 const SUCCESSOR_STABLE_PERIOD: Duration = Duration::from_secs(1);
-const STABLE_PERIOD_MAX: Duration = Duration::from_secs(3600);
+const STABLE_PERIOD_MAX: Duration = Duration::from_hours(1);
 /// The interval is at least this multiple of the longest observed delay.
 const DELAY_FACTOR: u32 = 5;
 
@@ -184,7 +184,7 @@ fn is_setback(event: &Event) -> bool {
 mod tests {
     use super::*;
 
-    const HOUR: Duration = Duration::from_secs(3600);
+    const HOUR: Duration = Duration::from_hours(1);
 
     #[test]
     fn the_stable_period_limits_setbacks_to_one_an_hour_and_recovers() {

@@ -12,7 +12,7 @@ use crate::member::driver::{Obstacle, target};
 use crate::raft::types::Time;
 
 /// The period ends this long after the first election, or after the last move.
-const PERIOD: Duration = Duration::from_secs(60);
+const PERIOD: Duration = Duration::from_mins(1);
 /// The wait before the first move, in which leaders without work hand over by themselves.
 const WAIT: Duration = Duration::from_secs(2);
 /// The wait while a member is not ready. Groups that move before it is may have to move again.

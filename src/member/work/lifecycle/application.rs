@@ -29,7 +29,7 @@ const START_TIME: Duration = Duration::from_secs(30);
 /// A command or a client that ends sooner has not started properly.
 const STABLE_PERIOD: Duration = Duration::from_secs(10);
 /// A restarted command that exits again within this time is in a crash loop.
-const CRASH_LOOP_PERIOD: Duration = Duration::from_secs(120);
+const CRASH_LOOP_PERIOD: Duration = Duration::from_mins(2);
 /// The member forgets a client's attempts when its leadership ends. `hustings run` kills or reports
 /// a stuck client within this time.
 const STUCK_REPORT_DELAY: Duration = Duration::from_secs(3);

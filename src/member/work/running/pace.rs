@@ -12,7 +12,7 @@ const REGULAR_SPAN: Duration = Duration::from_secs(2);
 const SILENT_GAPS: u32 = 10;
 const SILENCE_MIN: Duration = Duration::from_secs(20);
 /// The shortest silence while a step of a task runs. A step cannot be expected to report.
-const STEP_SILENCE_MIN: Duration = Duration::from_secs(600);
+const STEP_SILENCE_MIN: Duration = Duration::from_mins(10);
 
 /// The timing of progress reports, in nanoseconds. Lock-free: concurrent ones may be undercounted.
 #[derive(Debug, Default)]

@@ -15,7 +15,7 @@ use crate::raft::types::Time;
 
 /// The own time of work without a timeout. It is also the most that cancelled work gets, which may
 /// run beside its retry.
-pub const OWN_TIME_DEFAULT: Duration = Duration::from_secs(300);
+pub const OWN_TIME_DEFAULT: Duration = Duration::from_mins(5);
 
 /// The timeout that the user has declared.
 #[derive(Debug, Clone, Copy)]

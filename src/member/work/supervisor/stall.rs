@@ -10,7 +10,7 @@ use crate::raft::types::Time;
 
 /// The least time from a stall of the disk to its deadline. Such a leader still commits through its
 /// followers, so it can wait for longer than one whose commits stall, which gets the drain limit.
-const DISK_WAIT_MIN: Duration = Duration::from_secs(60);
+const DISK_WAIT_MIN: Duration = Duration::from_mins(1);
 
 /// Since when each kind of stall has asked for a handover.
 #[derive(Debug, Clone, Copy, Default, PartialEq)]

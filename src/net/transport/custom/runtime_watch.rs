@@ -10,7 +10,7 @@ use tokio::task::JoinHandle;
 use crate::host::sync::Mutex;
 use crate::raft::types::{Millis, NodeId, whole_millis};
 
-const WARN_EVERY: Duration = Duration::from_secs(60);
+const WARN_EVERY: Duration = Duration::from_mins(1);
 
 pub(crate) struct RuntimeWatch {
     node: NodeId,

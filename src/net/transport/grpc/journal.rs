@@ -39,7 +39,7 @@ pub(super) const DOWNLOADS_MAX: usize = 4;
 const START_MAX: Duration = Duration::from_secs(5);
 /// The timeouts for a download that makes no progress, and for the whole download.
 const STALL_MAX: Duration = Duration::from_secs(10);
-pub(super) const DURATION_MAX: Duration = Duration::from_secs(300);
+pub(super) const DURATION_MAX: Duration = Duration::from_mins(5);
 
 /// The downloads of one connection.
 #[derive(Debug)]

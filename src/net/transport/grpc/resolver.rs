@@ -23,7 +23,7 @@ const RETRY_AFTER: Duration = Duration::from_secs(1);
 /// The cap on those doublings, which keeps the shift from overflowing.
 const RETRY_DOUBLINGS_MAX: u64 = 16;
 /// The time for which DNS caches may still give a former address. Kubernetes caches for 30 s.
-const STALE_PERIOD: Duration = Duration::from_secs(60);
+const STALE_PERIOD: Duration = Duration::from_mins(1);
 
 /// Looks up the addresses for a single connection, within `limit`.
 pub(super) async fn resolve_once(

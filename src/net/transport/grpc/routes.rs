@@ -35,7 +35,7 @@ pub(super) const METRICS: &str = "/metrics";
 /// The maximum length of an admin command, in bytes.
 const ORDER_LEN_MAX: usize = 4 * 1024;
 /// The timeout for receiving an admin command. Running it may take the whole drain limit.
-const ORDER_ARRIVAL_MAX: Duration = Duration::from_secs(60);
+const ORDER_ARRIVAL_MAX: Duration = Duration::from_mins(1);
 const NO_ROUTE: &str = "no such path: a member serves /leader, /ready, /ready/work, /live, /status, /journal and /metrics";
 const NO_METRICS: &str = "only `hustings run` and `Service` serve /metrics: this member reports to its application's OpenTelemetry meter provider, so scrape the application";
 const NOT_RENDERED: &str =

@@ -70,7 +70,7 @@ const STREAM_WINDOW: u32 = 64 * 1024;
 const CONNECTION_WINDOW: u32 = 256 * 1024;
 /// The timeout from a request's headers to its response's. Members use shorter deadlines; this
 /// catches requests that never end.
-const REQUEST_MAX: Duration = Duration::from_secs(60);
+const REQUEST_MAX: Duration = Duration::from_mins(1);
 /// The refusals per second and connection that are sent at once. Further ones are delayed, so that
 /// a client that keeps retrying does not monopolize the election loop's thread.
 const REFUSALS_PER_SECOND: u32 = 8;

@@ -195,6 +195,6 @@ pub(super) fn ppm(text: &str) -> Option<i32> {
 
 /// Parses a number with a unit. The limit is a year, so that virtual time cannot overflow.
 pub(super) fn duration(text: &str) -> Option<Duration> {
-    const YEAR: Duration = Duration::from_secs(365 * 24 * 3600);
+    const YEAR: Duration = Duration::from_hours(365 * 24);
     humantime::parse_duration(text).ok().filter(|duration| *duration <= YEAR).map(micros)
 }

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 /// The time between two attempts, so that a collector that begins to take metrics gets them.
-const PAUSE: Duration = Duration::from_secs(600);
+const PAUSE: Duration = Duration::from_mins(10);
 
 /// A collector's refusal of all metrics.
 #[derive(Debug, Default)]
@@ -42,7 +42,7 @@ mod tests {
         let mut refusal = Refusal::default();
         let mut attempts = Vec::new();
         for minute in 0..60 {
-            let now = began + Duration::from_secs(60 * minute);
+            let now = began + Duration::from_mins(minute);
             if refusal.is_paused(now) {
                 continue;
             }

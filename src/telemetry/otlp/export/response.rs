@@ -17,7 +17,7 @@ use super::tls::explain_failure;
 use crate::host::error_text::with_causes;
 
 /// The cap on the retry delay that a collector requests (HTTP `Retry-After`, gRPC `RetryInfo`).
-const THROTTLE_MAX: Duration = Duration::from_secs(600);
+const THROTTLE_MAX: Duration = Duration::from_mins(10);
 
 /// A request that the collector accepted, perhaps in part.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -232,7 +232,7 @@ mod tests {
             http(*status, ("retry-after", "7"), "").is_err_and(|failure| failure.kind == wait)
         };
         assert_eq!((200..600).filter(retried).collect::<Vec<_>>(), [429, 502, 503, 504]);
-        let date = httpdate::fmt_http_date(SystemTime::now() + Duration::from_secs(86_400));
+        let date = httpdate::fmt_http_date(SystemTime::now() + Duration::from_hours(24));
         let throttled = http(503, ("retry-after", &date), "");
         assert_eq!(throttled.unwrap_err().kind, FailureKind::Retryable(THROTTLE_MAX));
         let page = http(200, ("content-type", "text/html"), "<html>");

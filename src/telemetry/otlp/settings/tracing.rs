@@ -8,7 +8,7 @@ use opentelemetry_sdk::trace::{Sampler, SpanLimits};
 use super::environment::Environment;
 use crate::telemetry::batch::{ROUTINE_DELAY, URGENT_DELAY};
 
-const DELAY_MAX: Duration = Duration::from_secs(86_400);
+const DELAY_MAX: Duration = Duration::from_hours(24);
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(in super::super) struct Tracing {

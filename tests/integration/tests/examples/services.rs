@@ -91,7 +91,7 @@ impl Systemd {
         let folder = tempfile::tempdir().expect("a folder");
         let socket = std::os::unix::net::UnixDatagram::bind(folder.path().join("notify"));
         let socket = socket.expect("a socket");
-        socket.set_read_timeout(Some(Duration::from_secs(60))).expect("a limit");
+        socket.set_read_timeout(Some(Duration::from_mins(1))).expect("a limit");
         Systemd { socket, folder }
     }
 

@@ -38,7 +38,7 @@ use crate::support::process;
 use crate::support::waiting::wait_for;
 
 /// A timeout against hangs, far above any expected duration.
-const LIMIT: Duration = Duration::from_secs(60);
+const LIMIT: Duration = Duration::from_mins(1);
 
 /// The export protocol.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -113,7 +113,7 @@ fn read<T: Copy + Debug>(
 impl Measured {
     pub(crate) fn provider(&self) -> SdkMeterProvider {
         let reader =
-            PeriodicReader::builder(self.clone()).with_interval(Duration::from_secs(3600)).build();
+            PeriodicReader::builder(self.clone()).with_interval(Duration::from_hours(1)).build();
         SdkMeterProvider::builder().with_reader(reader).build()
     }
 

@@ -16,7 +16,7 @@ use super::stage::{self, Player};
 use crate::support::process;
 
 /// A timeout against hangs, far above any expected duration.
-const LIMIT: Duration = Duration::from_secs(60);
+const LIMIT: Duration = Duration::from_mins(1);
 
 /// Starts a collector that never responds. Returns its address and a channel of the bytes it reads.
 fn silent_collector() -> (String, Receiver<Vec<u8>>) {

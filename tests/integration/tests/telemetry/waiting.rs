@@ -124,7 +124,7 @@ async fn transfer(electors: &[Elector], at: usize, lead: Leadership) {
 async fn events_are_not_held_back_until_a_leader_is_known() {
     let recorder = Recorder::default();
     let alone = virtual_time::builder(&MemoryNetwork::new(1), 3, 0);
-    let alone = alone.timing(Timing::of(Duration::from_secs(600)));
+    let alone = alone.timing(Timing::of(Duration::from_mins(10)));
     let _elector = alone.observer(recorder.clone()).start().await.expect("it starts");
     until("the first event", || recorder.saw(|kind| matches!(kind, EventKind::Started { .. })))
         .await;

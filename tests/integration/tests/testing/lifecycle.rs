@@ -19,7 +19,7 @@ use tokio::time::{Instant, sleep};
 
 use super::jobs::{MS, SECOND};
 
-const MINUTE: Duration = Duration::from_secs(60);
+const MINUTE: Duration = Duration::from_mins(1);
 
 #[derive(Debug, Clone, Copy)]
 enum Job {

@@ -10,7 +10,7 @@ use hustings::{Elector, NodeId};
 use tokio::time::sleep;
 
 const SECOND: Duration = Duration::from_secs(1);
-const MINUTE: Duration = Duration::from_secs(60);
+const MINUTE: Duration = Duration::from_mins(1);
 
 fn builder() -> TestClusterBuilder {
     TestCluster::builder(3)

@@ -19,7 +19,7 @@ use hustings::{BoxError, Leadership, NodeId};
 use tokio::time::{Instant, sleep, timeout};
 
 const SECOND: Duration = Duration::from_secs(1);
-const MINUTE: Duration = Duration::from_secs(60);
+const MINUTE: Duration = Duration::from_mins(1);
 /// The length of a task's step, and of the nightly run.
 const LONG: Duration = Duration::from_secs(25);
 /// The longest time without an answer in a handover.

@@ -23,8 +23,8 @@ use hustings::{BoxError, Leadership, NodeId};
 use tokio::time::{Instant, sleep};
 
 const SECOND: Duration = Duration::from_secs(1);
-const MINUTE: Duration = Duration::from_secs(60);
-const HOUR: Duration = Duration::from_secs(3600);
+const MINUTE: Duration = Duration::from_mins(1);
+const HOUR: Duration = Duration::from_hours(1);
 /// The nightly run is due this long after midnight, when a test cluster starts.
 const NIGHT: Duration = MINUTE;
 

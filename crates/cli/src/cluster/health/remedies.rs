@@ -159,7 +159,7 @@ fn declares_no_job(group: &Group) -> bool {
 /// While the work fails, a job whose run has given up after deaths of its process may cause them.
 fn of_killing_jobs(group: &Group, kind: ConditionKind) -> Option<Advice> {
     // A rare job keeps its last loss until its next run, long after it could have killed anything.
-    const RECENT: Duration = Duration::from_secs(600);
+    const RECENT: Duration = Duration::from_mins(10);
     let since = SystemTime::now() - RECENT;
     let is_recent = |due: &str| humantime::parse_rfc3339(due).is_ok_and(|due| due > since);
 

@@ -28,7 +28,7 @@ const REPLY_MAX: Duration = Duration::from_secs(12);
 /// How long an order is sent again, on top of two lease grants.
 const RESEND_MAX: Duration = Duration::from_secs(30);
 /// How long `--wait` goes on while no member reports the order.
-const UNREPORTED_MAX: Duration = Duration::from_secs(60);
+const UNREPORTED_MAX: Duration = Duration::from_mins(1);
 
 /// The members of one group.
 pub(super) struct Cluster<'a> {

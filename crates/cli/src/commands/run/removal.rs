@@ -99,7 +99,7 @@ mod tests {
             removal.wait(removed).await;
         };
 
-        timeout(Duration::from_secs(60), remove_and_wait).await.expect("b notices");
+        timeout(Duration::from_mins(1), remove_and_wait).await.expect("b notices");
         assert!(timeout(3 * MEMBERSHIP_TICK, no_removal.wait(leader)).await.is_err());
     }
 }

@@ -14,7 +14,7 @@ use crate::cluster::admin::handover::leads;
 /// How long TLS errors and rejected queries are tolerated. A starting member may cause a few.
 const REJECTED_MAX: Duration = Duration::from_secs(5);
 /// Within this time, a member notices that its clients have stopped crashing.
-const RECOVERY_MAX: Duration = Duration::from_secs(60);
+const RECOVERY_MAX: Duration = Duration::from_mins(1);
 
 pub(super) struct Gate<'a> {
     arguments: &'a Arguments,

@@ -19,7 +19,7 @@ const REQUEST_INTERVAL: Duration = Duration::from_secs(2);
 /// why its work has ended.
 const SETTLE_TIME: Duration = Duration::from_secs(3);
 /// The time that a new leader gets to retry a run that had failed before, with its backoff.
-const RETRY_WAIT: Duration = Duration::from_secs(60);
+const RETRY_WAIT: Duration = Duration::from_mins(1);
 /// The time after `--watch` within which work with a timeout must report its first progress.
 const FIRST_PROGRESS_WAIT: Duration = Duration::from_secs(30);
 

@@ -15,7 +15,7 @@ use crate::evidence::store::{Range, Store, TraceKind};
 const FLAWS_MAX: usize = 5;
 /// How far a backend is searched beyond each end of the window. Elections show the offsets of the
 /// members' clocks, and a short window may have none, or no span of the skewed member at all.
-const CLOCK_MARGIN: Duration = Duration::from_secs(60);
+const CLOCK_MARGIN: Duration = Duration::from_mins(1);
 const PROGRESS_EVERY: u64 = 50_000;
 const NO_ELECTIONS: &str = "it has no election events; for agent spans use `hustings costs`";
 

@@ -14,13 +14,13 @@ use serde::de::DeserializeOwned;
 
 use super::address::Address;
 
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
+const REQUEST_TIMEOUT: Duration = Duration::from_mins(1);
 const BODY_BYTES_MAX: u64 = 256 * 1024 * 1024;
 const ATTEMPTS: u32 = 5;
 /// The wait before the second attempt. It doubles with each further one.
 const BACKOFF: Duration = Duration::from_millis(250);
 /// The limit on the sum of one request's waits between attempts.
-const WAITS_MAX: Duration = Duration::from_secs(60);
+const WAITS_MAX: Duration = Duration::from_mins(1);
 const REDIRECTS_MAX: usize = 10;
 /// Part of the error (status 500) with which Jaeger rejects a page size. A retry cannot help.
 pub(super) const SEARCH_DEPTH_ERROR: &str = "search depth";

@@ -26,9 +26,9 @@ const RANGE_MAX: Duration = Duration::from_secs(168 * 3600 - 2);
 const HIDDEN_MAX: Duration = Duration::from_secs(40);
 
 /// How far beyond its known times a member's trace is read: a search may see only a part of it.
-const MEMBER_MARGIN: Duration = Duration::from_secs(3600);
+const MEMBER_MARGIN: Duration = Duration::from_hours(1);
 /// The same for an agent's trace. A task may wait for days between its steps.
-const AGENT_MARGIN: Duration = Duration::from_secs(7 * 24 * 3600);
+const AGENT_MARGIN: Duration = Duration::from_hours(7 * 24);
 
 const ANY_CLUSTER: &str = "span.raft.cluster.id != nil";
 /// The reports that a member may export every few seconds.

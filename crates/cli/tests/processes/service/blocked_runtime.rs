@@ -190,7 +190,7 @@ mod long {
             });
             let ping = Job::scheduled("ping", "2s", async |_, _| Ok(tokio::spawn(async {}).await?));
             let jobs =
-                [batch.timeout(Duration::from_secs(600)), ping.timeout(Duration::from_secs(1))];
+                [batch.timeout(Duration::from_mins(10)), ping.timeout(Duration::from_secs(1))];
             return main(async |service| service.run_jobs(jobs).await);
         }
         let replicas = Replicas::start(&[]);

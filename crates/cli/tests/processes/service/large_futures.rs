@@ -192,7 +192,7 @@ fn the_work_and_the_waits_of_a_test_cluster() {
     #[tokio::main(flavor = "current_thread", start_paused = true)]
     async fn first_leader() -> NodeId {
         let cluster = TestCluster::builder(1).start(|lead| large(idle(lead))).await.unwrap();
-        cluster.within(Duration::from_secs(60), large(cluster.leader())).await
+        cluster.within(Duration::from_mins(1), large(cluster.leader())).await
     }
 
     if !passed_in_child() {

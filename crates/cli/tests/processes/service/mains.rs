@@ -184,7 +184,7 @@ fn deploy_twice(form: &'static str, runtime: &'static str, waits_for_run: bool) 
 #[ignore = "slow: .ci/faults runs it"]
 fn every_main_hands_over_at_a_deploy() {
     if is_child() {
-        let rare = Job::scheduled("report", "@yearly", report).retry_for(Duration::from_secs(60));
+        let rare = Job::scheduled("report", "@yearly", report).retry_for(Duration::from_mins(1));
         return main(|service| service.run_jobs([rare, Job::continuous("consumer", consume)]));
     }
     for runtime in RUNTIMES {

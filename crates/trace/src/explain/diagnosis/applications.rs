@@ -9,7 +9,7 @@ use crate::{Fact, Name};
 use hustings::internal::conditions::ConditionKind::{self, CommandFailing, WorkAbsent};
 
 /// Longer than the time between two exits of a crash loop.
-const LOOKBACK: Duration = Duration::from_secs(600);
+const LOOKBACK: Duration = Duration::from_mins(10);
 /// An application that has not come back within this time is more than restarting.
 const ABSENT_AFTER: Duration = Duration::from_secs(15);
 

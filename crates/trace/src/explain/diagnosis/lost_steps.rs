@@ -10,7 +10,7 @@ use crate::{Fact, Name};
 /// The most steps that are named. Steps that run beside the one at fault are lost just as often.
 const NAMED_MAX: usize = 3;
 /// A successor finds a lost step once it reaches that task in its queue.
-const FOUND_WITHIN: Duration = Duration::from_secs(60);
+const FOUND_WITHIN: Duration = Duration::from_mins(1);
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct LostStep {

@@ -19,8 +19,8 @@ use hustings::internal::conditions::ConditionKind;
 /// The number of crashes that make a restart loop, and of stalls that make CPU starvation.
 pub(crate) const REPEATED: usize = 3;
 /// The window for counting restarts. Orchestrators wait up to five minutes before one.
-const RESTARTS_WITHIN: Duration = Duration::from_secs(900);
-const STALLS_WITHIN: Duration = Duration::from_secs(60);
+const RESTARTS_WITHIN: Duration = Duration::from_mins(15);
+const STALLS_WITHIN: Duration = Duration::from_mins(1);
 
 impl<'h> IncidentContext<'h> {
     /// Returns the faults of `node` in this incident. Its silence counts only if there is no other.

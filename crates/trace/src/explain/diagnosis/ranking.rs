@@ -6,9 +6,9 @@ use crate::Fact;
 use crate::explain::timeline::{Era, History, Incident, IncidentKind, JobOutcome, Reason};
 
 /// Whoever asks this soon after a fault was probably alerted to it.
-pub(crate) const JUST_NOW: Duration = Duration::from_secs(15 * 60);
+pub(crate) const JUST_NOW: Duration = Duration::from_mins(15);
 /// The time within which two incidents count as related.
-pub(crate) const NEAR: Duration = Duration::from_secs(60);
+pub(crate) const NEAR: Duration = Duration::from_mins(1);
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Severity {

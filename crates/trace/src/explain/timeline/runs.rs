@@ -14,7 +14,7 @@ const SAME_END: Duration = Duration::from_secs(1);
 /// A shorter pause between reports of progress says nothing.
 const QUIET_MIN: Duration = Duration::from_secs(1);
 /// A journal omits (thins) the repetitions of events that recur within this time.
-pub(super) const LOOP_PERIOD_MAX: Duration = Duration::from_secs(20 * 60);
+pub(super) const LOOP_PERIOD_MAX: Duration = Duration::from_mins(20);
 
 /// One execution of the work, or one failed attempt of a job.
 #[derive(Debug, Clone, PartialEq, Eq)]

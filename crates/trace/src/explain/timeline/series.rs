@@ -12,7 +12,7 @@ use crate::moment::Moment;
 /// Two failures belong together if the work ran no longer than this between them.
 pub(crate) const PAIR_WITHIN: Duration = Duration::from_secs(15);
 /// Replaces `PAIR_WITHIN` in a series of three or more failures.
-pub(crate) const STREAK_WITHIN: Duration = Duration::from_secs(600);
+pub(crate) const STREAK_WITHIN: Duration = Duration::from_mins(10);
 /// Replaces `PAIR_WITHIN` if an attempt repeats an error without progress. Linux gives up a connect
 /// by then.
 const ATTEMPT_MAX: Duration = Duration::from_secs(150);

@@ -208,7 +208,7 @@ async fn a_broken_link_between_followers_is_named_and_no_voter_is_called_spare()
 
 #[tokio::test(start_paused = true)]
 async fn a_due_time_that_a_fast_clock_has_run_is_a_ticket_when_it_is_skipped() {
-    const HOUR: Duration = Duration::from_secs(3600);
+    const HOUR: Duration = Duration::from_hours(1);
     let group = Recorded::start(1, [Job::scheduled("report", "@hourly", succeed)]).await;
     let member = group.cluster.elector(group.cluster.leader().await);
 

@@ -7,7 +7,7 @@ use crate::observe::conditions::{CertificateReport, ConditionKind};
 use crate::observe::gauges::DriverGauges;
 
 /// The log interval for a near expiry. That may last two weeks: too long to log every few seconds.
-const EXPIRY_REPORT_EVERY: Duration = Duration::from_secs(3600);
+const EXPIRY_REPORT_EVERY: Duration = Duration::from_hours(1);
 
 #[derive(Debug, Default)]
 pub(super) struct Certificates {

@@ -31,14 +31,14 @@ const MISMATCH_GRACE: Duration = Duration::from_secs(30);
 /// A run is reported as retrying after this many failures, at which it gives up by default.
 const RETRYING_FROM: u32 = 3;
 /// A longer pause is reported, so that it is not forgotten.
-const PAUSE_GRACE: Duration = Duration::from_secs(3600);
+const PAUSE_GRACE: Duration = Duration::from_hours(1);
 /// A failing scheduled run can fail the whole work, in order to move to another member. A failure
 /// this soon after a failed attempt counts as such a move, which may wait for the longest backoff.
 const MOVE_AFTER_FAILURE: Duration = BACKOFF_MAX.saturating_add(Duration::from_secs(30));
 /// The log interval is long, because these conditions can last for days.
-const REPORT_EVERY: Duration = Duration::from_secs(3600);
+const REPORT_EVERY: Duration = Duration::from_hours(1);
 /// Each new detail is logged and journaled, so one about the same jobs is kept for this long.
-const DETAIL_LIFETIME: Duration = Duration::from_secs(600);
+const DETAIL_LIFETIME: Duration = Duration::from_mins(10);
 /// A condition's detail names this many jobs, and counts the rest.
 const NAMED_JOBS_MAX: usize = 5;
 

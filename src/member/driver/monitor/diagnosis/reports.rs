@@ -22,7 +22,7 @@ const SETTLE_DELAY: Duration = Duration::from_secs(1);
 /// The journal budget for the signs of life of a whole process.
 const BYTES_PER_HOUR: u64 = 300_000;
 /// The longest interval between signs of life, even if they then exceed the budget.
-const INTERVAL_MAX: Duration = Duration::from_secs(300);
+const INTERVAL_MAX: Duration = Duration::from_mins(5);
 
 #[derive(Debug, Default)]
 pub(crate) struct Reports {

@@ -23,7 +23,7 @@ use crate::raft::node::Node;
 use crate::raft::types::{NodeId, Term, Time};
 
 /// For this long after a stall of this process, late replies are put down to a busy host.
-const STALL_MEMORY: Duration = Duration::from_secs(60);
+const STALL_MEMORY: Duration = Duration::from_mins(1);
 
 /// A leader is stable after this time at the earliest, since it may renew a few leases by luck.
 const STABLE_LEADER_MIN: Duration = Duration::from_secs(2);

@@ -19,7 +19,7 @@ const NON_MEMBERS_MAX: usize = 128;
 /// Non-members may use the process's file limit divided by this. The application needs the rest.
 const FILE_LIMIT_DIVISOR: usize = 4;
 /// The minimum interval between warnings about evictions.
-const LOG_INTERVAL: Duration = Duration::from_secs(60);
+const LOG_INTERVAL: Duration = Duration::from_mins(1);
 
 /// The tasks of all connections. Dropping it closes them.
 #[derive(Debug)]

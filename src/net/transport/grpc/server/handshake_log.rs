@@ -9,7 +9,7 @@ use tokio::time::Instant;
 use super::super::error::tls_failure;
 use crate::host::sync::Mutex;
 
-const LOG_INTERVAL: Duration = Duration::from_secs(60);
+const LOG_INTERVAL: Duration = Duration::from_mins(1);
 
 #[derive(Debug, Default)]
 pub(super) struct HandshakeLog(Mutex<Failures>);

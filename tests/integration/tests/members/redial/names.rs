@@ -13,7 +13,7 @@ use crate::support::authority::Authority;
 use crate::support::bench::node;
 use crate::support::waiting::until;
 
-const NEVER: Duration = Duration::from_secs(3_600);
+const NEVER: Duration = Duration::from_hours(1);
 const SPARE_PORT: u16 = 9;
 
 #[derive(Debug, Clone, Copy)]

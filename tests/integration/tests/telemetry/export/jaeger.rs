@@ -26,7 +26,7 @@ mod long {
     #[test]
     #[ignore = "needs jaeger, and takes five minutes"]
     fn twenty_elections_survive_an_outage_of_five_minutes() {
-        super::assert_survive(20, super::Duration::from_secs(300));
+        super::assert_survive(20, super::Duration::from_mins(5));
     }
 }
 

@@ -16,7 +16,7 @@ use super::*;
 /// The time from a fault, or from its repair, until the operator asks.
 const ASKED_AFTER: Duration = Duration::from_secs(30);
 /// After this time, a fault no longer counts towards a loop or a flapping link.
-const FORGOTTEN_AFTER: Duration = Duration::from_secs(16 * 60);
+const FORGOTTEN_AFTER: Duration = Duration::from_mins(16);
 /// A size limit at which a journal is thinned within minutes.
 const SMALL_JOURNAL: u64 = 128 * 1024;
 

@@ -22,7 +22,7 @@ const LOG_TARGET: &str = "hustings::run::socket::lease_record";
 
 const DATA_FILE: &str = "client-lease.ms";
 /// The largest valid value. `tolerate_pauses` is at most five minutes.
-const LEASE_MAX: Duration = Duration::from_secs(3600);
+const LEASE_MAX: Duration = Duration::from_hours(1);
 /// A stored lease is rounded up to a multiple of this, so a slightly longer one needs no write.
 const ROUNDING_MS: u64 = 50;
 

@@ -12,7 +12,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 
 /// A server replaces one worker within this time.
-pub(super) const REPLACEMENT_LIMIT: Duration = Duration::from_secs(60);
+pub(super) const REPLACEMENT_LIMIT: Duration = Duration::from_mins(1);
 
 type Jobs = Arc<BTreeSet<String>>;
 

@@ -31,7 +31,7 @@ const LOG_TARGET: &str = "hustings::run::socket::sparing";
 
 /// The longest that a holder is spared. It exceeds a database's failover, but is finite because a
 /// call on a dead connection may never return.
-const SPARE_LIMIT: Duration = Duration::from_secs(300);
+const SPARE_LIMIT: Duration = Duration::from_mins(5);
 /// An application in a crash loop counts as up once it has waited for leadership this long.
 const RECOVERY_TIME: Duration = Duration::from_secs(5);
 

@@ -109,7 +109,7 @@ fn a_job_is_suspected_of_killing_its_process_only_if_a_recent_run_gave_up_for_th
     for (reason, minutes_ago, is_suspect) in
         [("crashed", 1, true), ("planned_stop", 1, false), ("crashed", 60, false)]
     {
-        let due = SystemTime::now() - Duration::from_secs(60 * minutes_ago);
+        let due = SystemTime::now() - Duration::from_mins(minutes_ago);
         let due = humantime::format_rfc3339_seconds(due).to_string();
         let all = remedies(|status| {
             status["conditions"] = json!([condition("work_failing")]);

@@ -17,12 +17,12 @@ use crate::raft::types::{Term, Time};
 
 /// The bounds of the *grace*: the time by which a run may be late before it is overdue.
 const GRACE_MIN: Duration = Duration::from_secs(10);
-const GRACE_MAX: Duration = Duration::from_secs(60);
+const GRACE_MAX: Duration = Duration::from_mins(1);
 /// The last part of the grace. It is measured on the monotonic clock, so that the scheduler can
 /// catch up after a clock step or an election.
 const CONFIRMATION: Duration = Duration::from_secs(3);
 /// An ordered run excuses a late schedule for this long, or for twice the last successful run.
-const ORDERED_RUN_MIN: Duration = Duration::from_secs(3600);
+const ORDERED_RUN_MIN: Duration = Duration::from_hours(1);
 
 #[derive(Debug, Default)]
 pub(super) struct Overdue {

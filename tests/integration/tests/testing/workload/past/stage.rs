@@ -13,7 +13,7 @@ use tempfile::TempDir;
 
 use super::super::*;
 
-pub(super) const DAY: Duration = Duration::from_secs(24 * 3600);
+pub(super) const DAY: Duration = Duration::from_hours(24);
 /// Longer than the minute within which a report relates two faults.
 pub(super) const APART: Duration = Duration::from_secs(75);
 /// Every job's period is a divisor or a multiple of this.

@@ -190,7 +190,7 @@ impl Stage {
 }
 
 pub(super) async fn idle(lead: Leadership) -> Result<(), BoxError> {
-    Ok(lead.sleep(Duration::from_secs(3600)).await?)
+    Ok(lead.sleep(Duration::from_hours(1)).await?)
 }
 
 impl Storage for Disk {
