@@ -5,6 +5,8 @@
 //! fencing token of each start. A length of 1 shows that the work was never interrupted.
 #![cfg(feature = "grpc")]
 
+use std::assert_matches;
+
 use hustings::elector::{Elector, MembershipError};
 use hustings::node::MembershipRefused;
 
@@ -104,10 +106,7 @@ async fn a_wrong_address_for_a_member_changes_nothing() {
         ("nowhere", "not an address"),
     ] {
         let refused = exclusively(async || all[0].add_member(node(2), address).await).await;
-        assert!(
-            matches!(&refused, Err(MembershipError::Address(why)) if why.contains(cause)),
-            "{refused:?}"
-        );
+        assert_matches!(&refused, Err(MembershipError::Address(why)) if why.contains(cause));
     }
     assert_eq!(address_of(&all[0], 2).await.as_ref(), Some(&site.addresses[2]));
     all[0].proclaim("still here").await.expect("a quorum answers");
@@ -194,9 +193,9 @@ async fn a_loopback_address_is_refused_while_a_peer_is_on_another_host() {
     lead(&leader).await;
     for (at, address) in [(0, &*site.addresses[0]), (3, &site.addresses[3]), (3, "0.0.0.0:7300")] {
         let refused = exclusively(async || leader.add_member(node(at), address).await).await;
-        assert!(
-            matches!(&refused, Err(MembershipError::Address(why)) if why.contains("at which n2")),
-            "{refused:?}"
+        assert_matches!(
+            &refused,
+            Err(MembershipError::Address(why)) if why.contains("at which n2")
         );
     }
     assert!(!site.disk(0).join("addresses.json").exists());
@@ -215,9 +214,10 @@ async fn a_namesake_of_a_live_leader_or_follower_is_refused() {
         let add = async || all[0].add_member(node(at), &site.addresses[at]).await;
         let refused = exclusively(add).await;
 
-        assert!(
-            matches!(&refused, Err(MembershipError::Address(why)) if why.contains("still runs")),
-            "n{at}: {refused:?}"
+        assert_matches!(
+            &refused,
+            Err(MembershipError::Address(why)) if why.contains("still runs"),
+            "n{at}"
         );
         assert_eq!(address_of(&all[2], at).await, Some(real));
         assert_eq!(fences.lock().expect("unpoisoned").len(), 1);

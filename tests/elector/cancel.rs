@@ -1,6 +1,7 @@
 //! Cancellation safety and time limits of calls: no call hangs, and a dropped future leaves no
 //! hidden state.
 
+use std::assert_matches;
 use std::task::Poll;
 use std::time::Duration;
 
@@ -103,7 +104,7 @@ async fn every_call_returns_when_the_driver_is_dropped() {
             patiently(elector.stopped()).await;
             patiently(call(call_name, &elector, &lead)).await;
             let ended = patiently(elector.while_leader(async |_| Ok(()))).await;
-            assert!(matches!(ended, Err(LeadError::Stopped)), "{call_name}: {ended:?}");
+            assert_matches!(ended, Err(LeadError::Stopped), "{call_name}");
         });
     }
     patiently(calls.join_all()).await;

@@ -1,5 +1,6 @@
 //! Diagnostics that need no setup: log lines without telemetry, and conditions with their causes.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use hustings::config::Timing;
@@ -293,10 +294,7 @@ async fn only_a_drain_that_drops_work_warns() {
             warnings.filter(|text| text.contains("work") || text.contains("drain")).collect();
         match group {
             "finishes" => assert!(warnings.is_empty(), "{warnings:?}"),
-            _ => assert!(
-                matches!(warnings[..], [text] if text.contains("drain_limit of 3")),
-                "{warnings:?}"
-            ),
+            _ => assert_matches!(warnings[..], [text] if text.contains("drain_limit of 3")),
         }
     }
 

@@ -5,6 +5,7 @@
 //! `Willing`, unless something keeps it from working, such as being unfit. A member that does not
 //! contend is `Idle`. The members are 0, 1 and 2, so 3 minus two indexes is the third.
 
+use std::assert_matches;
 use std::sync::Arc;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -92,7 +93,7 @@ async fn transfers_skip_a_member_whose_work_failed() {
         members_with(&network, 3, |_, builder| builder.timing(virtual_time::timing())).await;
     let workers = Arc::default();
     let first = electors[0].while_leader(|_lead| async { Err("away for a moment".into()) }).await;
-    assert!(matches!(first, Err(LeadError::Work(_))), "{first:?}");
+    assert_matches!(first, Err(LeadError::Work(_)));
 
     let _tasks = [contend(&electors[1], 1, &workers), contend(&electors[2], 2, &workers)];
     let mut last = until("somebody works", || last_worker(&workers)).await;

@@ -1,6 +1,7 @@
 //! Tests that a running job can finish after its leader is asked to stop. Covers `holds_lease`,
 //! `lease_lost`, `sleep` and `ticker`.
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -136,7 +137,7 @@ async fn a_partition_ends_the_lease_before_a_successor_works() {
         }
         jobs.cluster.isolate(job.at);
         let cause = jobs.succeed(&job).await;
-        assert!(matches!(cause, LossCause::LeaseLapsed | LossCause::Ended(_)), "{stop:?}: {cause}");
+        assert_matches!(cause, LossCause::LeaseLapsed | LossCause::Ended(_), "{stop:?}: {cause}");
     };
     tokio::join!(
         cut(None),
@@ -195,7 +196,7 @@ async fn a_higher_term_ends_the_lease_before_the_leader_answers() {
     let leader = &jobs.cluster.electors[job.at];
     leader.handle(request, TraceContext::NONE, Some(other)).await.expect("an answer");
     assert!(!job.lead.holds_lease());
-    assert!(matches!(job.lead.lease_lost().await, LossCause::Ended(_)));
+    assert_matches!(job.lead.lease_lost().await, LossCause::Ended(_));
 }
 
 async fn alone() -> Elector {

@@ -3,6 +3,7 @@
 //! A *guard* is a `Leadership` handle: the member counts as working until it is dropped. A `Brake`
 //! stalls a member's driver. Ids such as F2 name the rules in `src/properties.md`.
 
+use std::assert_matches;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
@@ -81,7 +82,7 @@ async fn another_takes_over_from_a_killed_leader_and_the_fence_grows() {
     assert!(new != old && successor.fence() > lead.fence());
     assert!(!lead.is_valid(), "exclusive means that the old lease is over");
     let cause = patiently(lead.lost()).await;
-    assert!(matches!(cause, LossCause::LeaseLapsed | LossCause::Ended(_)), "{cause}");
+    assert_matches!(cause, LossCause::LeaseLapsed | LossCause::Ended(_));
 }
 
 #[tokio::test]
@@ -117,7 +118,7 @@ async fn resigning_is_refused_to_a_follower_and_waits_for_the_work() {
     let (leader, lead) = first_to_lead(&cluster.electors).await;
     let follower = cluster.others(leader)[0];
     let refused = patiently(cluster.electors[follower].resign()).await;
-    assert!(matches!(refused, Err(ResignError::NotLeader { .. })), "{refused:?}");
+    assert_matches!(refused, Err(ResignError::NotLeader { .. }));
 
     let mut resigning = tokio::spawn({
         let elector = cluster.electors[leader].clone();
@@ -138,7 +139,7 @@ async fn transfers_have_typed_outcomes() {
     let leader = cluster.leader().await;
     let (follower, other) = (cluster.others(leader)[0], cluster.others(leader)[1]);
     let refused = patiently(cluster.electors[follower].transfer_to(None)).await;
-    assert!(matches!(refused, Err(TransferError::NotLeader { .. })), "{refused:?}");
+    assert_matches!(refused, Err(TransferError::NotLeader { .. }));
     let stranger = NodeId::new("stranger").expect("a name");
     // Only an established leader validates the transfer's target.
     let (leader, lead) = first_to_lead(&cluster.electors).await;
@@ -161,7 +162,10 @@ async fn transfers_have_typed_outcomes() {
             cause = lead.lost() => { assert_eq!(cause, LossCause::Transferring); Some(transfer) }
             refused = &mut transfer => {
                 let refused = refused.expect("no panic");
-                assert!(matches!(refused, Err(TransferError::NoSuccessor | TransferError::CalledOff)), "{refused:?}");
+                assert_matches!(
+                    refused,
+                    Err(TransferError::NoSuccessor | TransferError::CalledOff)
+                );
                 None
             }
         }
@@ -206,16 +210,13 @@ async fn shutdown_drains_the_work_first_and_hands_over() {
     let mut watch = cluster.electors[follower].watch();
     patiently(cluster.electors[leader].shutdown()).await;
     order.lock().expect("unpoisoned").push("shut down");
-    assert!(matches!(patiently(work).await.expect("no panic"), Err(LeadError::Stopped)));
+    assert_matches!(patiently(work).await.expect("no panic"), Err(LeadError::Stopped));
     assert_eq!(*order.lock().expect("unpoisoned"), ["work ended", "shut down"]);
     assert_eq!(cluster.electors[leader].view().role, Role::Stopped);
     let is_new =
         |view: &hustings::elector::View| view.leader.as_ref().is_some_and(|by| *by != node(leader));
     patiently(watch.wait_for(is_new)).await.expect("another leads");
-    assert!(matches!(
-        patiently(cluster.electors[leader].campaign()).await,
-        Err(LeadError::Stopped)
-    ));
+    assert_matches!(patiently(cluster.electors[leader].campaign()).await, Err(LeadError::Stopped));
 }
 
 #[tokio::test]
@@ -432,9 +433,9 @@ async fn a_proclaimed_value_reaches_every_member() {
     let follower = cluster.others(leader)[0];
     until("the follower knows who leads", || cluster.electors[follower].view().leader).await;
     let refused = patiently(cluster.electors[follower].proclaim("x")).await;
-    assert!(matches!(refused, Err(ProclaimError::NotLeader { leader: Some(_) })), "{refused:?}");
+    assert_matches!(refused, Err(ProclaimError::NotLeader { leader: Some(_) }));
     let too_long = patiently(cluster.electors[leader].proclaim(vec![0; 70_000])).await;
-    assert!(matches!(too_long, Err(ProclaimError::TooLong { len: 70_000, .. })));
+    assert_matches!(too_long, Err(ProclaimError::TooLong { len: 70_000, .. }));
     patiently(cluster.electors[leader].proclaim("http://here")).await.expect("committed");
     for elector in &cluster.electors {
         until("everyone knows", || (elector.proclaimed()? == "http://here").then_some(())).await;
@@ -473,8 +474,8 @@ async fn events_come_in_order_without_gaps() {
     patiently(cluster.electors[0].shutdown()).await;
     let events = recorder.events();
     assert!(events.iter().map(|event| event.sequence).eq(1..=events.len() as u64));
-    assert!(matches!(events.first().map(|event| &event.kind), Some(EventKind::Started { .. })));
-    assert!(matches!(events.last().map(|event| &event.kind), Some(EventKind::Stopped { .. })));
+    assert_matches!(events.first().map(|event| &event.kind), Some(EventKind::Started { .. }));
+    assert_matches!(events.last().map(|event| &event.kind), Some(EventKind::Stopped { .. }));
 }
 
 #[tokio::test]
@@ -521,23 +522,20 @@ async fn an_incomplete_builder_names_the_missing_setting() {
     let missing =
         |builder: ElectorBuilder| async { builder.start().await.expect_err("incomplete") };
     let error = missing(Elector::builder().node("n0").members(["n0"]).volatile()).await;
-    assert!(matches!(error, StartError::Missing { what: "cluster", .. }), "{error}");
+    assert_matches!(error, StartError::Missing { what: "cluster", .. });
     let error = missing(Elector::builder().cluster("test").members(["n0"]).volatile()).await;
-    assert!(matches!(error, StartError::Missing { what: "node", .. }), "{error}");
+    assert_matches!(error, StartError::Missing { what: "node", .. });
     let error = missing(Elector::builder().cluster("test").node("n0").volatile()).await;
-    assert!(matches!(error, StartError::Missing { what: "peers", .. }), "{error}");
+    assert_matches!(error, StartError::Missing { what: "peers", .. });
     let transport = network.transport(&node(0));
     let error =
         missing(Elector::builder().cluster("test").node("n0").members(["n0"]).transport(transport))
             .await;
-    assert!(matches!(error, StartError::Missing { what: "storage", .. }), "{error}");
+    assert_matches!(error, StartError::Missing { what: "storage", .. });
     let error =
         missing(Elector::builder().cluster("test").node("n0").members(["n0"]).volatile()).await;
     let what_is_built_in = if cfg!(feature = "grpc") { "listen" } else { "transport" };
-    assert!(
-        matches!(error, StartError::Missing { what, .. } if what == what_is_built_in),
-        "{error}"
-    );
+    assert_matches!(error, StartError::Missing { what, .. } if what == what_is_built_in);
     let error =
         missing(Elector::builder().cluster("te st").node("n0").members(["n0"]).volatile()).await;
     assert_eq!(error.code(), "bad_name");

@@ -1,5 +1,6 @@
 //! Tests that a `FenceGate` orders the writes of successive leaders, and bounds their waits.
 
+use std::assert_matches;
 use std::pin::{Pin, pin};
 use std::task::{Context, Poll, Waker};
 use std::time::{Duration, Instant};
@@ -90,7 +91,7 @@ async fn the_first_requests_of_a_leader_run_side_by_side() {
     assert!(poll(a.as_mut()).is_pending() && poll(b.as_mut()).is_pending());
 
     drop(old);
-    assert!(matches!((poll(a), poll(b)), (Poll::Ready(Ok(_)), Poll::Ready(Ok(_)))));
+    assert_matches!((poll(a), poll(b)), (Poll::Ready(Ok(_)), Poll::Ready(Ok(_))));
 }
 
 #[tokio::test]

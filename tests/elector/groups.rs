@@ -1,5 +1,6 @@
 //! Tests members that run several election groups.
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -107,7 +108,7 @@ async fn empty_duplicate_and_invalid_group_names_are_refused() {
         let started = builder(&network, 1, 0).start_groups(groups.iter().copied()).await;
         started.expect_err("no such groups")
     };
-    assert!(matches!(refused(&[]).await, StartError::Missing { what: "groups", .. }));
+    assert_matches!(refused(&[]).await, StartError::Missing { what: "groups", .. });
     assert_eq!(refused(&["a", "b", "a"]).await.to_string(), "the group a is named twice");
     assert!(refused(&["a b"]).await.to_string().starts_with("group: "));
 }

@@ -1,5 +1,6 @@
 //! Common habits of Rust programs: `#[instrument]` on a handle, and errors inside other errors.
 
+use std::assert_matches;
 use std::error::Error;
 use std::fmt::Debug;
 use std::sync::Arc;
@@ -122,7 +123,7 @@ async fn a_refused_fence_ends_the_work_through_each_wrapper_and_a_busy_one_does_
     // This leadership goes on, so the end of another one is the step's own failure.
     let busy = wrapped(|| OutdatedFence { fence: 2, newest: 2 });
     for error in busy.into_iter().chain(wrapped(|| LossCause::Resigning)) {
-        assert!(matches!(attempt(error).await, Ok(Attempt::Failed { .. })));
+        assert_matches!(attempt(error).await, Ok(Attempt::Failed { .. }));
     }
 }
 

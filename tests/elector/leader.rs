@@ -1,5 +1,7 @@
 //! Observing the current leader from code outside the work.
 
+use std::assert_matches;
+
 use hustings::elector::{Elector, StartError, TransferError};
 use hustings::message::ADVERTISED_LEN_MAX;
 use hustings::transport::memory::MemoryNetwork;
@@ -73,7 +75,7 @@ async fn an_advertised_value_that_is_too_long_is_refused() {
     let network = MemoryNetwork::new(1);
     let long = "x".repeat(ADVERTISED_LEN_MAX + 1);
     let error = builder(&network, 1, 0).advertise(long).start().await.expect_err("too long");
-    assert!(matches!(error, StartError::TooLong { len: 1025, max: 1024, .. }), "{error}");
+    assert_matches!(error, StartError::TooLong { len: 1025, max: 1024, .. });
 }
 
 #[tokio::test]

@@ -1,5 +1,6 @@
 //! How work and members end: exits, signals, failures, dropped futures and stalled work.
 
+use std::assert_matches;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::task::Poll;
@@ -177,10 +178,7 @@ async fn failed_work_begins_again_unless_it_gives_up() {
         .expect("two")
         .expect("no panic")
         .expect_err("it gives up");
-    assert!(
-        matches!(&given_up, LeadError::Work(why) if why.to_string().contains("schema")),
-        "{given_up}"
-    );
+    assert_matches!(&given_up, LeadError::Work(why) if why.to_string().contains("schema"));
 
     until("the last one has left", || {
         (electors.iter().filter(|elector| elector.health() == Health::Stopped).count() == 2)

@@ -1,6 +1,7 @@
 //! Drained members, witnesses and failback, in virtual time.
 #![cfg(feature = "testing")]
 
+use std::assert_matches;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -187,11 +188,11 @@ async fn a_member_that_has_just_died_is_no_successor() {
     scenario.move_to(A).await;
     scenario.cluster.kill(B).await;
     let a = scenario.cluster.elector(A);
-    assert!(matches!(a.drain().await, Err(DrainError::LastMember { .. })));
+    assert_matches!(a.drain().await, Err(DrainError::LastMember { .. }));
 
     scenario.cluster.kill(C).await;
     sleep(LONG).await;
-    assert!(matches!(a.drain().await, Err(DrainError::LastMember { .. })));
+    assert_matches!(a.drain().await, Err(DrainError::LastMember { .. }));
     let done = a.force_drain().await.expect("drained");
     assert_eq!(done.leaders, [(a.group().clone(), None)]);
 }

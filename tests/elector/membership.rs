@@ -2,6 +2,7 @@
 //! disks. The individual rules are tested in `tests/protocol/rules/membership.rs`.
 #![cfg(feature = "grpc")]
 
+use std::assert_matches;
 use std::ops::Deref;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -126,7 +127,7 @@ async fn an_added_member_counts_for_the_quorum_and_a_stopped_one_is_removed() {
     let follower =
         founders.iter().find(|elector| elector.view().role != Role::Leader).expect("a follower");
     let refused = follower.add_member(node("d"), d.address.clone()).await;
-    assert!(matches!(&refused, Err(MembershipError::NotLeader { leader: Some(_) })), "{refused:?}");
+    assert_matches!(&refused, Err(MembershipError::NotLeader { leader: Some(_) }));
 
     let newcomer = d.start(&[&a, &b, &c, &d], true).await;
     change_members(&founders, Some(&d), None).await;
@@ -138,7 +139,7 @@ async fn an_added_member_counts_for_the_quorum_and_a_stopped_one_is_removed() {
     let self_removal = old_leader.remove_member(old_id.clone()).await;
     assert_eq!(self_removal, Err(MembershipError::Refused(MembershipRefused::IsLeader)));
     let bad_address = old_leader.add_member(node("e"), "nowhere").await;
-    assert!(matches!(bad_address, Err(MembershipError::Address(_))), "{bad_address:?}");
+    assert_matches!(bad_address, Err(MembershipError::Address(_)));
 
     // Four members need three: without the newcomer the other two could not elect.
     let stays = |elector: &&Member| elector.view().role != Role::Leader;

@@ -1,6 +1,7 @@
 //! A planned move is refused, and the work goes on, unless its target can run the work.
 #![cfg(all(feature = "sim", feature = "grpc"))]
 
+use std::assert_matches;
 use std::future::pending;
 use std::time::Duration;
 
@@ -116,7 +117,7 @@ async fn a_drain_is_refused_if_no_other_member_can_work() {
 
         let outcome = all[0].drain().await;
 
-        assert!(matches!(outcome, Err(DrainError::LastMember { .. })), "{fault:?}: {outcome:?}");
+        assert_matches!(outcome, Err(DrainError::LastMember { .. }), "{fault:?}");
         assert!(leadership.is_valid() && !all[0].is_drained(), "{fault:?}");
     }
 }

@@ -1,5 +1,6 @@
 //! A leader that refuses connections may be behind a restarting proxy, or may have crashed.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use hustings::config::Timing;
@@ -98,7 +99,7 @@ async fn after_a_crash_the_election_ends_before_the_lease_and_names_the_crash() 
         }
         assert_eq!(losses, [LossOfLeader::ConnectionLost]);
     }
-    assert!(matches!(waits[..], [wait] if wait > ms(50)), "only the lease delays work: {waits:?}");
+    assert_matches!(waits[..], [wait] if wait > ms(50), "only the lease delays work");
 }
 
 #[test]

@@ -1,6 +1,8 @@
 //! Groups are added and removed by a rollout that waits for readiness, and disturb no other group.
 #![cfg(feature = "grpc")]
 
+use std::assert_matches;
+
 use hustings::elector::{ConditionKind, Elector, Unready};
 use hustings::internal::Order;
 use hustings::internal::grpc::{Security, status};
@@ -75,10 +77,10 @@ async fn a_group_that_exists_and_has_not_admitted_the_member_keeps_it_unready() 
     all[0][0].add_member(node(3), &site.addresses[3]).await.expect("it is added to one group");
     until("it votes there", || voters(&newcomer[0]).len() == 4).await;
     condition(&newcomer[1], ConditionKind::NotAMember).await;
-    assert!(matches!(
+    assert_matches!(
         newcomer[0].readiness().reason,
         Some(Unready::NotAMember | Unready::WaitsForMembers)
-    ));
+    );
     assert_eq!(newcomer[1].members(), []);
 }
 

@@ -3,6 +3,8 @@
 //! A lossy link drops each record that carries the value `LARGE`. In `Worker(n)` and `Witness(n)`,
 //! `n` is the time in milliseconds that each call of the member's disk takes.
 
+use std::assert_matches;
+
 use hustings::elector::{ConditionKind, Elector, ProclaimError};
 use tokio::time::{Instant, sleep, timeout};
 
@@ -26,7 +28,7 @@ async fn the_leader_yields_and_gets_no_failback() {
 
     let began = Instant::now();
     let outcome = service.electors[0].proclaim(LARGE).await;
-    assert!(matches!(outcome, Err(ProclaimError::Lost(_))), "{outcome:?}");
+    assert_matches!(outcome, Err(ProclaimError::Lost(_)));
     assert!(reports_stall(&service.electors[0]));
 
     job.finish.cancel();
@@ -50,7 +52,7 @@ async fn a_distant_successor_wins_even_if_it_misses_the_resignation() {
     links.lose_resignations(0);
 
     let outcome = service.electors[0].proclaim(LARGE).await;
-    assert!(matches!(outcome, Err(ProclaimError::Lost(_))), "{outcome:?}");
+    assert_matches!(outcome, Err(ProclaimError::Lost(_)));
     job.finish.cancel();
 
     let next = service.next_job().await;

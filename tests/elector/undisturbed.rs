@@ -1,6 +1,7 @@
 //! A leader keeps its lease despite a flood of requests, or a misbehaving custom observer,
 //! propagator or transport.
 
+use std::assert_matches;
 use std::io::Write;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
@@ -439,15 +440,12 @@ async fn a_transport_that_panics_does_not_end_the_lease() {
 
     let newcomer = NodeId::new("d").expect("a name");
     let refused = patiently(electors[leader].add_member(newcomer.clone(), "bad:1")).await;
-    assert!(
-        matches!(&refused, Err(MembershipError::Address(why)) if why.contains("panicked")),
-        "{refused:?}"
-    );
+    assert_matches!(&refused, Err(MembershipError::Address(why)) if why.contains("panicked"));
     assert!(lead.is_valid());
 
     // The calls to d panic, so the addition times out, and the driver calls `forget`.
     let timed_out = patiently(electors[leader].add_member(newcomer, "good:1")).await;
-    assert!(matches!(timed_out, Err(MembershipError::TimedOut(_))), "{timed_out:?}");
+    assert_matches!(timed_out, Err(MembershipError::TimedOut(_)));
     until("it is forgotten", || forgotten.load(Ordering::SeqCst) > 0).await;
     assert_keeps_lease(&lead, &electors).await;
 

@@ -1,5 +1,6 @@
 //! Names, terms, durations, clocks and trace contexts.
 
+use std::assert_matches;
 use std::time::{Duration, SystemTime};
 
 use hustings::clock::{Anchor, now};
@@ -9,8 +10,8 @@ use hustings::types::{Millis, NameError, NodeId, Term, Time, TraceContext};
 fn names_are_checked() {
     assert!(NodeId::new("planner-0").is_ok());
     assert_eq!(NodeId::new(""), Err(NameError::Empty));
-    assert!(matches!(NodeId::new("a b"), Err(NameError::Character { character: ' ', .. })));
-    assert!(matches!(NodeId::new("x".repeat(254)), Err(NameError::TooLong { len: 254, .. })));
+    assert_matches!(NodeId::new("a b"), Err(NameError::Character { character: ' ', .. }));
+    assert_matches!(NodeId::new("x".repeat(254)), Err(NameError::TooLong { len: 254, .. }));
 }
 
 #[test]

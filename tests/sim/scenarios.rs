@@ -1,6 +1,7 @@
 //! Numbered failure scenarios that do not fit a simulator story, because they need a real disk, a
 //! real socket, the public API or many runs. They are numbered like the stories.
 
+use std::assert_matches;
 use std::fs;
 use std::path::Path;
 use std::sync::Arc;
@@ -111,7 +112,7 @@ async fn scenario_29_a_transfer_by_a_candidate_is_refused_at_once() {
         let refused = tokio::time::timeout(PATIENCE, candidate.transfer_to(to))
             .await
             .expect("it never blocks");
-        assert!(matches!(refused, Err(TransferError::NotLeader { .. })), "{refused:?}");
+        assert_matches!(refused, Err(TransferError::NotLeader { .. }));
     }
     assert!(candidate.view().leader.is_none(), "it has not become a leader meanwhile");
 }
@@ -146,7 +147,10 @@ async fn scenario_29_a_transfer_to_a_stranger_is_refused_and_to_priority_0_is_no
             _ = lead.lost() => break transfer,
             refused = &mut transfer => {
                 let refused = refused.expect("no panic");
-                assert!(matches!(refused, Err(TransferError::NoSuccessor | TransferError::CalledOff)), "{refused:?}");
+                assert_matches!(
+                    refused,
+                    Err(TransferError::NoSuccessor | TransferError::CalledOff)
+                );
             }
         }
     };
@@ -598,7 +602,7 @@ async fn scenario_35_a_subscriber_that_never_reads_sees_the_newest_state() {
 
     assert!(events.dropped() >= FLAPS as u64, "{} dropped", events.dropped());
     assert!(read <= 1025, "what is kept for a slow reader is bounded: {read}");
-    assert!(matches!(last.kind, EventKind::Stopped { .. }), "{last}");
+    assert_matches!(last.kind, EventKind::Stopped { .. }, "{last}");
     let emitted = last.sequence - first.sequence + 1;
     assert_eq!(
         emitted,
@@ -656,8 +660,8 @@ async fn scenario_37_a_member_that_never_led_reports_no_end_of_work() {
     assert!(watch.current().leader.is_none());
     patiently(elector.shutdown()).await;
 
-    assert!(matches!(patiently(work).await.expect("no panic"), Err(LeadError::Stopped)));
-    assert!(matches!(patiently(campaign).await.expect("no panic"), Err(LeadError::Stopped)));
+    assert_matches!(patiently(work).await.expect("no panic"), Err(LeadError::Stopped));
+    assert_matches!(patiently(campaign).await.expect("no panic"), Err(LeadError::Stopped));
     patiently(watch.wait_for(|view| view.role == Role::Stopped)).await;
     assert_eq!((calls.load(Ordering::SeqCst), ends.load(Ordering::SeqCst)), (0, 0));
 }

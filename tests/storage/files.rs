@@ -4,6 +4,7 @@
 //! A state file has two *slots*, each with a copy of the state. `save` writes one, and `settle`
 //! copies it to the other.
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 use std::fs;
 use std::io::{BufRead, BufReader, Read, Write};
@@ -158,7 +159,7 @@ fn corruption_of_one_slot_is_survived_and_of_both_is_refused() {
         rotten[(at + slot::SLOT_LEN) % (2 * slot::SLOT_LEN)] ^= 0x40;
         fs::write(file_in(dir.path()), &rotten).expect("the file");
         let error = load(dir.path()).expect_err("both are rotten");
-        assert!(matches!(error, StorageError::Corrupt { .. }), "byte {at}: {error}");
+        assert_matches!(error, StorageError::Corrupt { .. }, "byte {at}: {error}");
         assert_eq!(
             fs::read(file_in(dir.path())).expect("the file"),
             rotten,
@@ -210,9 +211,9 @@ fn files_of_other_members_and_newer_releases_are_refused_and_unchanged() {
         let mut storage = FileStorage::open(dir.path(), &cluster(in_cluster), &node(as_node))
             .expect("it is free");
         let error = storage.load(&main_group()).expect_err("it is not ours");
-        assert!(matches!(error, StorageError::WrongOwner { .. }), "{error}");
+        assert_matches!(error, StorageError::WrongOwner { .. });
         let error = storage.save(&[(main_group(), state(9))]).expect_err("it is not ours");
-        assert!(matches!(error, StorageError::WrongOwner { .. }), "{error}");
+        assert_matches!(error, StorageError::WrongOwner { .. });
     }
     fs::copy(file_in(dir.path()), dir.path().join("group-other.state")).expect("the file");
     let error = open(dir.path())
@@ -232,10 +233,7 @@ fn files_of_other_members_and_newer_releases_are_refused_and_unchanged() {
     for error in [storage.load(&main_group()).map(drop), storage.save(&[(main_group(), state(9))])]
     {
         let error = error.expect_err("a newer release wrote it");
-        assert!(
-            matches!(error, StorageError::UnknownVersion { found: 9, known: slot::VERSION, .. }),
-            "{error}"
-        );
+        assert_matches!(error, StorageError::UnknownVersion { found: 9, known: slot::VERSION, .. });
     }
     assert_eq!(fs::read(file_in(dir.path())).expect("the file"), newer);
 }
@@ -264,7 +262,7 @@ fn an_empty_file_is_refused() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     fs::write(file_in(dir.path()), b"").expect("a file");
     let error = load(dir.path()).expect_err("it lost what it held");
-    assert!(matches!(error, StorageError::Corrupt { .. }), "{error}");
+    assert_matches!(error, StorageError::Corrupt { .. });
 }
 
 #[test]
@@ -305,7 +303,7 @@ fn a_directory_in_use_cannot_be_opened_again() {
     let dir = settled();
     let held = open(dir.path());
     let error = try_open(dir.path()).expect_err("it is held in this process");
-    assert!(matches!(error, StorageError::Locked { by_this_process: true, .. }), "{error}");
+    assert_matches!(error, StorageError::Locked { by_this_process: true, .. });
     assert!(error.to_string().contains(&*dir.path().to_string_lossy()), "{error}");
     drop(held);
     open(dir.path());
@@ -320,7 +318,7 @@ fn a_directory_held_by_another_process_is_free_when_that_one_is_killed() {
     let mut child = play("hold", dir.path(), None).expect("the program can be run");
     let _pipe = wait_for_line(&mut child, "holding");
     let error = try_open(dir.path()).expect_err("it is held by a process");
-    assert!(matches!(error, StorageError::Locked { by_this_process: false, .. }), "{error}");
+    assert_matches!(error, StorageError::Locked { by_this_process: false, .. });
     child.kill().expect("it runs");
     child.wait().expect("it was started");
     assert_eq!(

@@ -2,6 +2,7 @@
 //! a member whose peers are lost. Uses real files.
 #![cfg(unix)]
 
+use std::assert_matches;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -59,18 +60,19 @@ fn deleted_or_replaced_files_are_detected_and_rewritten() {
             let noticed =
                 if idle { storage.verify() } else { storage.save(&[(main_group(), state(8))]) };
             let lost = noticed.expect_err(what);
-            assert!(matches!(lost, StorageError::Lost { .. }), "{what}: {lost}");
+            assert_matches!(lost, StorageError::Lost { .. }, "{what}: {lost}");
 
             let poisoned =
                 storage.save(&[(main_group(), state(8))]).expect_err("nothing counts meanwhile");
-            assert!(matches!(poisoned, StorageError::Poisoned { .. }), "{what}: {poisoned}");
+            assert_matches!(poisoned, StorageError::Poisoned { .. }, "{what}: {poisoned}");
             storage.verify().expect("it is told once");
 
             storage.start_over(&[(main_group(), state(9))]).expect(what);
             storage.verify().expect("all is well again");
             storage.save(&[(main_group(), state(10))]).expect("as good as any");
-            assert!(
-                matches!(try_open(&dir), Err(StorageError::Locked { .. })),
+            assert_matches!(
+                try_open(&dir),
+                Err(StorageError::Locked { .. }),
                 "{what}: and it is locked"
             );
 
@@ -94,11 +96,11 @@ fn start_over_does_not_overwrite_the_files_of_a_new_owner() {
     new.save(&[(main_group(), other_state.clone())]).expect("it is that one's");
 
     let error = old.start_over(&[(main_group(), state(8))]).expect_err("it is another's");
-    assert!(matches!(error, StorageError::Locked { .. }), "{error}");
+    assert_matches!(error, StorageError::Locked { .. });
 
     drop(new);
     let error = old.start_over(&[(main_group(), state(8))]).expect_err("it is another disk's");
-    assert!(matches!(error, StorageError::Replaced { .. }), "{error}");
+    assert_matches!(error, StorageError::Replaced { .. });
     assert_eq!(
         slot::decode(&fs::read(file_in(&dir)).expect("the file")).expect("a slot").state,
         other_state
@@ -176,7 +178,7 @@ fn a_state_file_stays_locked_after_the_lock_file_is_deleted() {
     fs::remove_file(dir.path().join("lock")).expect("it is old");
     assert!(read(dir.path()).expect("readable").held);
     let error = load(dir.path()).expect_err("the state itself is locked");
-    assert!(matches!(error, StorageError::Locked { .. }), "{error}");
+    assert_matches!(error, StorageError::Locked { .. });
 
     held.verify().expect_err("the other one has left a lock file of its own");
     held.start_over(&[(main_group(), state(9))]).expect("and is gone");
@@ -190,7 +192,7 @@ fn the_lock_of_a_directory_is_an_flock() {
     let dir = dir_with_state();
     let earlier = fs::File::open(dir.path().join("lock")).expect("the lock file");
     rustix::fs::flock(&earlier, rustix::fs::FlockOperation::LockExclusive).expect("it is free");
-    assert!(matches!(load(dir.path()), Err(StorageError::Locked { .. })));
+    assert_matches!(load(dir.path()), Err(StorageError::Locked { .. }));
 
     rustix::fs::flock(&earlier, rustix::fs::FlockOperation::Unlock).expect("it was held");
     assert_eq!(load(dir.path()).expect("it is free"), Some(state(8)));
@@ -236,7 +238,7 @@ fn recovery_leaves_one_member_with_a_term_above_every_fence() {
         storage.save(&[(main_group(), member())]).expect("a sound disk");
         assert!(read(dir.path()).expect("readable").held);
         let error = recover(dir.path(), 0).expect_err("it runs");
-        assert!(matches!(error, StorageError::Locked { .. }), "{error}");
+        assert_matches!(error, StorageError::Locked { .. });
         drop(storage);
 
         let before = read(dir.path()).expect("readable");
@@ -271,12 +273,12 @@ fn many_groups_are_rewritten_read_and_recovered() {
     storage.save(&states).expect("a sound disk");
 
     fs::remove_dir_all(dir.path()).expect("somebody cleans up");
-    assert!(matches!(storage.save(&states[..1]), Err(StorageError::Lost { .. })));
+    assert_matches!(storage.save(&states[..1]), Err(StorageError::Lost { .. }));
     storage.start_over(&states[999..]).expect("a sound disk");
 
     let (shared, copy) = (dir.path().join("groups.state"), dir.path().join("copy"));
     fs::copy(&shared, &copy).and_then(|_| fs::rename(&copy, &shared)).expect("a file");
-    assert!(matches!(storage.verify(), Err(StorageError::Lost { .. })));
+    assert_matches!(storage.verify(), Err(StorageError::Lost { .. }));
     storage.start_over(&states).expect("the copy is of this disk");
     assert_eq!(fs::read_dir(dir.path()).expect("a directory").count(), 3, "with the lock");
 
@@ -310,7 +312,7 @@ fn an_unrecoverable_state_is_unchanged_and_the_error_says_why() {
     assert!(error.contains("cannot begin above 1099511627776"), "{error}");
 
     fs::write(file_in(dir.path()), b"rot").expect("a file");
-    assert!(matches!(read(dir.path()), Err(StorageError::Corrupt { .. })));
+    assert_matches!(read(dir.path()), Err(StorageError::Corrupt { .. }));
 
     let nowhere = read(&dir.path().join("nowhere")).expect_err("there is none").to_string();
     assert!(nowhere.contains("nowhere"), "{nowhere}");

@@ -42,6 +42,7 @@ async fn one_cluster_passes_every_check_in_turn() {
 
 /// Tests of the in-memory network's link faults.
 mod faults {
+    use std::assert_matches;
     use std::time::Duration;
 
     use hustings::message::{
@@ -130,21 +131,23 @@ mod faults {
         let (a, mut news) = start(&network, "a").await;
         let (_b, incoming) = start(&network, "b").await;
         let answers = tokio::spawn(answer(incoming));
-        assert!(
-            matches!(news.next().await, Some(Arrival::Connection(Input::PeerConnected(peer))) if peer == node("b"))
+        assert_matches!(
+            news.next().await,
+            Some(Arrival::Connection(Input::PeerConnected(peer))) if peer == node("b")
         );
         network.isolate(&node("b"), &[node("a"), node("b")]);
         network.kill(&node("b"));
         assert_eq!(call(&a, SHORT).await, Err(CallError::Timeout));
         assert!(news.try_next().is_none(), "nobody can tell");
         network.heal_all();
-        assert!(
-            matches!(news.next().await, Some(Arrival::Connection(Input::PeerClosed(peer))) if peer == node("b"))
+        assert_matches!(
+            news.next().await,
+            Some(Arrival::Connection(Input::PeerClosed(peer))) if peer == node("b")
         );
-        assert!(matches!(
+        assert_matches!(
             news.next().await,
             Some(Arrival::Connection(Input::PeerLost { refused: true, .. }))
-        ));
+        );
         assert_eq!(call(&a, LONG).await, Err(CallError::Refused));
         drop(answers);
     }

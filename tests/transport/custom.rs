@@ -1,6 +1,7 @@
 //! A member with a custom transport: bad bytes, authentication, and its admin port.
 #![cfg(feature = "grpc")]
 
+use std::assert_matches;
 use std::time::Duration;
 
 use hustings::internal::grpc::{GrpcConfig, GrpcTransport, Security};
@@ -59,7 +60,7 @@ async fn bad_bytes_get_a_typed_error_and_never_reach_the_member() {
         (&vec![0; FRAME_LEN_MAX + 1], "frame_too_long"),
     ] {
         let error = transport.receive(bytes, Some(node(1))).await.unwrap_err();
-        assert!(matches!(&error, ReceiveError::Invalid(it) if it.code() == code), "{error}");
+        assert_matches!(&error, ReceiveError::Invalid(it) if it.code() == code);
         assert!(receiver.try_next().is_none());
     }
 }

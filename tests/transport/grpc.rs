@@ -10,6 +10,7 @@
 mod late_answers;
 mod slow_replies;
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::io::Write as _;
@@ -453,19 +454,16 @@ async fn a_call_without_a_connection_fails_at_once() {
     let closed_address = Loopback::new().0[&name("a")];
     let mut a = Node::start("a", &[("b", closed_address)]).await;
 
-    assert!(matches!(
+    assert_matches!(
         a.call("b", RequestBody::Resign).await,
         Err(CallError::Unreachable(_) | CallError::Refused)
-    ));
+    );
     until_told("the refusal is known", async || {
         a.call("b", RequestBody::Resign).await == Err(CallError::Refused)
     })
     .await;
 
-    assert!(matches!(
-        a.call("stranger", RequestBody::Resign).await,
-        Err(CallError::Unreachable(_))
-    ));
+    assert_matches!(a.call("stranger", RequestBody::Resign).await, Err(CallError::Unreachable(_)));
     // There was no connection that could end.
     assert!(a.news.try_recv().is_err());
 }
@@ -485,7 +483,7 @@ async fn an_oversized_request_is_malformed_and_keeps_the_connection() {
     assert!(message.contains("record.proclaimed"), "{message}");
 
     let frame = a.call("b", append(FRAME_LEN_MAX)).await;
-    assert!(matches!(frame, Err(CallError::Malformed(_))), "{frame:?}");
+    assert_matches!(frame, Err(CallError::Malformed(_)));
 
     a.call("b", RequestBody::Resign).await.expect("the connection stands");
     assert!(a.news.try_recv().is_err(), "and was never replaced");
@@ -550,7 +548,7 @@ async fn a_listener_that_never_answers_does_not_count_as_connected() {
             }
         }
 
-        assert!(matches!(a.call("b", RequestBody::Resign).await, Err(CallError::Unreachable(_))));
+        assert_matches!(a.call("b", RequestBody::Resign).await, Err(CallError::Unreachable(_)));
         assert!(a.news.try_recv().is_err(), "it never stood");
     }
 }
@@ -713,10 +711,7 @@ async fn plaintext_beyond_loopback_is_refused_unless_explicitly_allowed() {
         let mut config = config("a", listen, [("b", peer.to_owned())].into_iter());
         let transport = GrpcTransport::new(config.clone());
         let refused = transport.start(contract::inbox().0).await;
-        assert!(
-            matches!(refused, Err(TransportError::Insecure { .. })),
-            "{listen} {peer}: {refused:?}"
-        );
+        assert_matches!(refused, Err(TransportError::Insecure { .. }), "{listen} {peer}");
         assert_eq!(transport.local_addr(), None);
 
         config.security = Security::Insecure;
@@ -725,7 +720,7 @@ async fn plaintext_beyond_loopback_is_refused_unless_explicitly_allowed() {
 
     let wrong =
         GrpcTransport::new(config("a", "127.0.0.1:0", [("b", "nonsense".to_owned())].into_iter()));
-    assert!(matches!(wrong.start(contract::inbox().0).await, Err(TransportError::Address { .. })));
+    assert_matches!(wrong.start(contract::inbox().0).await, Err(TransportError::Address { .. }));
 
     let taken = StdListener::bind("127.0.0.1:0").expect("a free port");
     let address = taken.local_addr().expect("its address").to_string();

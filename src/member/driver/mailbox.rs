@@ -193,6 +193,8 @@ fn within<T>(quota: &mut usize, take: impl FnOnce() -> Option<T>) -> Option<T> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
     use crate::net::transport::Responder;
     use crate::raft::config::Config;
@@ -236,7 +238,7 @@ mod tests {
         for number in 0..150 {
             sender.send(Mail::Input(0, Input::Persisted(WriteId(number))));
             let first = mailbox.try_next(&mut quota);
-            assert!(matches!(first, Some(Mail::Input(..))), "after {members} requests of members");
+            assert_matches!(first, Some(Mail::Input(..)), "after {members} requests of members");
             match mailbox.try_next(&mut quota) {
                 Some(Mail::MemberRequest(_)) => members += 1,
                 Some(Mail::StrangerRequest(_)) => non_members += 1,

@@ -3,6 +3,7 @@
 #[cfg(feature = "testing")]
 mod many_groups;
 
+use std::assert_matches;
 use std::sync::mpsc;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -116,7 +117,7 @@ async fn waiting_writes_share_one_sync() {
             open.send(()).expect("the writer waits");
         }
         for _ in 0..=groups {
-            assert!(matches!(next(&mut mailbox).await, Some(Mail::Input(_, Input::Persisted(_)))));
+            assert_matches!(next(&mut mailbox).await, Some(Mail::Input(_, Input::Persisted(_))));
         }
     }
 
@@ -124,7 +125,7 @@ async fn waiting_writes_share_one_sync() {
     drop(open);
     writer.write(job(5), &mail);
     let mail = next(&mut mailbox).await;
-    assert!(matches!(mail, Some(Mail::Input(0, Input::PersistFailed(WriteId(5), _)))), "{mail:?}");
+    assert_matches!(mail, Some(Mail::Input(0, Input::PersistFailed(WriteId(5), _))));
     assert!(writer.finish().await);
 }
 

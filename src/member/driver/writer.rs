@@ -431,6 +431,8 @@ fn catch_error<T>(operation: impl FnOnce() -> Result<T, StorageError>) -> Result
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
     use crate::member::driver::mailbox::{Mailbox, Quota};
     use crate::net::transport::Inbox;
@@ -456,16 +458,13 @@ mod tests {
             completion: completion(7),
         });
         let answer = mailbox.try_next(&mut quota);
-        assert!(
-            matches!(answer, Some(Mail::Input(3, Input::PersistFailed(WriteId(7), _)))),
-            "{answer:?}"
-        );
+        assert_matches!(answer, Some(Mail::Input(3, Input::PersistFailed(WriteId(7), _))));
 
         let mut answered = completion(8);
         answered.answer(None);
         drop(answered);
         let answer = mailbox.try_next(&mut quota);
-        assert!(matches!(answer, Some(Mail::Input(3, Input::Persisted(WriteId(8))))), "{answer:?}");
+        assert_matches!(answer, Some(Mail::Input(3, Input::Persisted(WriteId(8)))));
         assert!(mailbox.try_next(&mut quota).is_none(), "one answer a write");
     }
 }

@@ -293,6 +293,8 @@ fn io_kind(error: &(dyn Error + 'static)) -> Option<io::ErrorKind> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     fn through_anyhow(error: impl Error + Send + Sync + 'static) -> CallError {
@@ -315,7 +317,7 @@ mod tests {
             .unwrap();
         let quoted = io::Error::other(format!("the proxy said: {refused}"));
         assert_eq!(through_anyhow(refused), CallError::Refused);
-        assert!(matches!(through_anyhow(quoted), CallError::Unreachable(_)));
-        assert!(matches!(through_anyhow(io::Error::other(Refused.to_string())), Unreachable(_)));
+        assert_matches!(through_anyhow(quoted), CallError::Unreachable(_));
+        assert_matches!(through_anyhow(io::Error::other(Refused.to_string())), Unreachable(_));
     }
 }

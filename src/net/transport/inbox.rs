@@ -350,6 +350,8 @@ impl CustomSetup {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
     use crate::raft::config::Config;
     use crate::raft::message::{Identity, RequestBody, RequestId, Verdict};
@@ -445,7 +447,7 @@ mod tests {
         inbox.admission().set_members(&other.group, [&asked.from.node].into_iter());
 
         inbox.admission().remove_group(&me.group);
-        assert!(matches!(try_handle(&inbox, asked.clone()), Some(Ok(_))));
+        assert_matches!(try_handle(&inbox, asked.clone()), Some(Ok(_)));
 
         inbox.condition().worsen(Health::Stopping);
         assert_eq!(try_handle(&inbox, asked), Some(Err(HandleError::Stopped)));

@@ -1,6 +1,7 @@
 //! Fuzzes `ByteTransport::receive`: the bytes reach the member as one request, or are rejected
 //! before it.
 
+use std::assert_matches;
 use std::pin::pin;
 use std::task::{Context, Poll, Waker};
 
@@ -13,7 +14,7 @@ use crate::wire_decode::check_error;
 pub(crate) fn check(data: &[u8]) {
     let transport = ByteTransport::new(async |_, _| Err("it only receives".into()));
     let (inbox, mut receiver) = contract::inbox();
-    assert!(matches!(poll_once(transport.start(inbox)), Poll::Ready(Ok(()))));
+    assert_matches!(poll_once(transport.start(inbox)), Poll::Ready(Ok(())));
 
     match (poll_once(transport.receive(data, None)), receiver.try_next()) {
         (Poll::Pending, Some(Arrival::Request(arrived))) => {

@@ -1,5 +1,6 @@
 //! Paper §5.2: leader election.
 
+use std::assert_matches;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -46,7 +47,7 @@ fn a_leader_sends_heartbeats_at_its_interval() {
         assert_eq!(a.now.since(before), HEARTBEAT);
         assert_eq!(asked(&round), ["b", "c", "d", "e"]);
         for request in &round {
-            assert!(matches!(request.body, RequestBody::AppendEntries { record: None, .. }));
+            assert_matches!(request.body, RequestBody::AppendEntries { record: None, .. });
             a.ack(request);
         }
     }

@@ -1,6 +1,8 @@
 //! Rules D1 and D2 of `src/properties.md`: a member is identified by its node id and its
 //! disk. An *amnesiac* is a member whose disk has not been admitted.
 
+use std::assert_matches;
+
 use crate::support::bench::*;
 use hustings::event::{Alarm, EventKind, RecordCause, Role};
 use hustings::internal::NodeInternals;
@@ -177,8 +179,9 @@ fn an_amnesiac_is_notified_of_the_commit_immediately() {
             (vec!["b"], Some(a.last())),
             "once, and whichever answers first"
         );
-        assert!(
-            matches!(notices[0].body, RequestBody::AppendEntries { record: None, committed: sent, .. } if sent == committed)
+        assert_matches!(
+            notices[0].body,
+            RequestBody::AppendEntries { record: None, committed: sent, .. } if sent == committed
         );
 
         let mut again = a.ack_reply(&notices[0]);

@@ -1,5 +1,6 @@
 //! Membership changes, one member at a time: rule L6, and dissertation §4.
 
+use std::assert_matches;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -185,7 +186,7 @@ fn a_newcomer_follows_without_a_vote_before_it_votes() {
         EventKind::ChangeStarted { change: Change::Add, .. }
     )));
     assert_eq!(asked(&out.requests), ["d"]);
-    assert!(matches!(&out.requests[0].body, RequestBody::AppendEntries { record: None, .. }));
+    assert_matches!(&out.requests[0].body, RequestBody::AppendEntries { record: None, .. });
     assert_eq!(members(&a), "abc");
 
     let out = answer_as_newcomer(&mut a, &out.requests[0]);
@@ -573,7 +574,7 @@ fn a_member_that_does_not_know_the_leader_is_sent_the_record() {
 
     let sent = requests(&out, RequestKind::AppendEntries);
     assert_eq!(asked(&sent), ["b"]);
-    assert!(matches!(&sent[0].body, RequestBody::AppendEntries { record: Some(_), .. }));
+    assert_matches!(&sent[0].body, RequestBody::AppendEntries { record: Some(_), .. });
 }
 
 /// The votes that count are those of the candidate's own newest record.

@@ -10,6 +10,7 @@ mod judge;
 pub(super) mod processes;
 mod store;
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 use std::io::Write as _;
 
@@ -38,7 +39,7 @@ fn a_child_whose_supervisor_and_guard_are_stopped_is_caught_and_fenced_out() {
     cluster.stop();
     let writes = cluster.writes();
     let violations = judge::violations(&writes, cluster.freezes());
-    assert!(matches!(violations[..], [Violation::Overlap { .. }, ..]), "{violations:?}");
+    assert_matches!(violations[..], [Violation::Overlap { .. }, ..]);
     assert!(judge::Summary::of(&writes).refused > 0);
 }
 

@@ -5,6 +5,8 @@ mod downtimes;
 mod figures;
 mod jobs;
 
+use std::assert_matches;
+
 use hustings_trace::agents::Act;
 use hustings_trace::internal::render::{Chart, Nothing, Part, Timeline, When};
 use hustings_trace::{Reader, Record};
@@ -60,7 +62,7 @@ fn a_term_or_a_time_selects_the_part_that_is_drawn() {
         assert!(drawn.elections() > 0, "{text}");
     }
     let none = chart_of(JOURNALS, at("2026-12-21T11:13")).expect_err("another day");
-    assert!(matches!(none, Nothing::At { .. }), "{none}");
+    assert_matches!(none, Nothing::At { .. });
     for text in ["", "11", "25:00", "11:13:60", "2026-13-01T11:13", "11:13:59.", "11:13.5", "later"]
     {
         assert!(text.parse::<When>().is_err(), "{text:?} is no time");

@@ -4,6 +4,7 @@
 //! A journal that reaches its size limit is *thinned*: one marker replaces a series of repetitive
 //! lines, and sums them up.
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 use std::fs;
 use std::sync::Arc;
@@ -140,7 +141,7 @@ async fn assert_failure_loop_is_thinned(kibibytes: [u64; 3], minutes: u32) {
 
 fn assert_unprovable(outcome: &Outcome) {
     for judgement in &outcome.reports[0].judgements {
-        assert!(matches!(judgement.verdict, Verdict::Unprovable { .. }), "{outcome}");
+        assert_matches!(judgement.verdict, Verdict::Unprovable { .. }, "{outcome}");
     }
 }
 

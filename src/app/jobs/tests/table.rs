@@ -5,6 +5,8 @@
 //! attempts. `run(count, step)` advances the clock `count` times, lets each run succeed, and
 //! returns the due times.
 
+use std::assert_matches;
+
 use super::*;
 use crate::observe::job_table::Unreadable;
 
@@ -100,7 +102,7 @@ fn a_full_table_of_long_names_and_errors_fits_the_proclaimed_value() {
 fn decoding_distinguishes_foreign_newer_and_damaged_values() {
     assert_eq!(Table::decode(b"{}"), Err(Unreadable::Foreign(2)));
     assert_eq!(Table::decode(br#"{"hustings_jobs":2,"jobs":7}"#), Err(Unreadable::Version(2)));
-    assert!(matches!(Table::decode(br#"{"hustings_jobs":1"#), Err(Unreadable::Damaged(_))));
+    assert_matches!(Table::decode(br#"{"hustings_jobs":1"#), Err(Unreadable::Damaged(_)));
 }
 
 #[test]

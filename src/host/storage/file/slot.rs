@@ -376,6 +376,8 @@ impl<'a> Reader<'a> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::super::samples::{largest, owner, small};
     use super::*;
 
@@ -407,12 +409,13 @@ mod tests {
             for flip in [0x01, 0x80, 0xff] {
                 let mut rotten = bytes.clone();
                 rotten[at] ^= flip;
-                assert!(
-                    matches!(decode(&rotten), Err(SlotError::Unreadable(_))),
+                assert_matches!(
+                    decode(&rotten),
+                    Err(SlotError::Unreadable(_)),
                     "byte {at} ^ {flip:#x}"
                 );
             }
-            assert!(matches!(decode(&bytes[..at]), Err(SlotError::Unreadable(_))), "cut at {at}");
+            assert_matches!(decode(&bytes[..at]), Err(SlotError::Unreadable(_)), "cut at {at}");
         }
     }
 
@@ -428,19 +431,13 @@ mod tests {
     fn a_newer_version_is_distinguished_from_damage() {
         let mut bytes = encode(&owner(), 9, &small(5));
         bytes[16] = 2;
-        assert!(
-            matches!(decode(&bytes), Err(SlotError::Unreadable(_))),
-            "rot of the version is rot"
-        );
+        assert_matches!(decode(&bytes), Err(SlotError::Unreadable(_)), "rot of the version is rot");
         seal(&mut bytes);
         assert_eq!(decode(&bytes), Err(SlotError::UnknownVersion(2)));
         let path = Path::new("x");
         let error =
             newest(path, &owner(), [decode(&encode(&owner(), 8, &small(4))), decode(&bytes)]);
-        assert!(
-            matches!(error, Err(StorageError::UnknownVersion { found: 2, known: 1, .. })),
-            "{error:?}"
-        );
+        assert_matches!(error, Err(StorageError::UnknownVersion { found: 2, known: 1, .. }));
     }
 
     #[test]

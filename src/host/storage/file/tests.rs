@@ -1,6 +1,8 @@
 //! Tests that on a faulty disk the store finds every acknowledged state or refuses to start.
 //! `crash_after(n)` counts written bytes and other operations. `small(n)` is a state of term `n`.
 
+use std::assert_matches;
+
 use super::faults::{FaultyDisk, Rng, Unsynced};
 use super::layout::file_name;
 use super::samples::{cluster, group, largest, node, owner, small};
@@ -235,10 +237,10 @@ fn two_corrupt_slots_fail_the_load() {
     disk.flip_bits(&file_name(&main()), 30, 1);
     disk.flip_bits(&file_name(&main()), SLOT_LEN + 30, 1);
     let error = store(&disk).load(&main()).expect_err("nothing is readable");
-    assert!(matches!(error, StorageError::Corrupt { .. }), "{error}");
+    assert_matches!(error, StorageError::Corrupt { .. });
     let error = save(&mut store(&disk), &small(9))
         .expect_err("what cannot be read is not overwritten either");
-    assert!(matches!(error, StorageError::Corrupt { .. }), "{error}");
+    assert_matches!(error, StorageError::Corrupt { .. });
     let error = store(&disk).load(&main()).expect_err("and it stays so").to_string();
     let file = format!("/disk{}group-main.state", std::path::MAIN_SEPARATOR);
     assert!(error.contains(&file) && error.contains("checksum"), "{error}");
@@ -251,7 +253,7 @@ fn a_file_that_lost_its_content_is_corrupt_and_not_new() {
         let disk = disk_with(&[small(8)], true);
         disk.truncate(&file_name(&main()), len);
         let error = store(&disk).load(&main()).expect_err("nothing is readable");
-        assert!(matches!(error, StorageError::Corrupt { .. }), "{len} bytes: {error}");
+        assert_matches!(error, StorageError::Corrupt { .. }, "{len} bytes: {error}");
     }
     let disk = disk_with(&[small(8)], true);
     disk.truncate(&file_name(&main()), SLOT_LEN);
@@ -266,7 +268,7 @@ fn a_read_error_is_tolerated_in_one_slot_and_reported_as_io_in_both() {
     assert_eq!(load(&disk), Some(small(8)));
     disk.fail_reads_from(Some(0));
     let error = store(&disk).load(&main()).expect_err("nothing is readable");
-    assert!(matches!(error, StorageError::Io { action: "read", .. }), "{error}");
+    assert_matches!(error, StorageError::Io { action: "read", .. });
 }
 
 #[test]
@@ -295,18 +297,18 @@ fn after_a_failed_sync_nothing_is_tried_again() {
                 save(&mut store, &small(8)).expect("a sound disk");
                 disk.fail_next_sync();
                 let error = store.settle().expect_err("the sync failed");
-                assert!(matches!(error, StorageError::Io { action: "sync", .. }), "{error}");
+                assert_matches!(error, StorageError::Io { action: "sync", .. });
             } else {
                 disk.fail_next_sync();
                 let error = save(&mut store, &small(8)).expect_err("the sync failed");
-                assert!(matches!(error, StorageError::Io { action: "sync", .. }), "{error}");
+                assert_matches!(error, StorageError::Io { action: "sync", .. });
             }
 
             let ops = disk.ops();
             assert!(store.settle().is_ok(), "there is nothing that could be copied");
             for error in [save(&mut store, &small(9)), store.load(&main()).map(drop)] {
                 let error = error.expect_err("poisoned");
-                assert!(matches!(error, StorageError::Poisoned { .. }), "{error}");
+                assert_matches!(error, StorageError::Poisoned { .. });
                 assert!(error.to_string().contains(&format!("sync: {cause}")), "{error}");
             }
             assert_eq!(disk.ops(), ops, "the disk was not touched");
@@ -342,8 +344,9 @@ fn after_a_failed_sync_a_new_file_takes_the_place_of_the_old_one() {
         failed.expect_err("the sync failed");
         disk.fail_next_sync();
         store.start_over(&[(main(), small(9))]).expect_err("the new file's sync fails too");
-        assert!(
-            matches!(save(&mut store, &small(9)), Err(StorageError::Poisoned { .. })),
+        assert_matches!(
+            save(&mut store, &small(9)),
+            Err(StorageError::Poisoned { .. }),
             "still nothing is proven"
         );
         store.start_over(&[(main(), small(9))]).expect("the disk is well again");
@@ -366,7 +369,7 @@ fn a_full_disk_fails_a_new_group_without_poisoning_the_store() {
     disk.fill_up_after(1000);
     let error =
         store.save(&[(main(), small(8)), (group("new"), small(1))]).expect_err("the disk is full");
-    assert!(matches!(&error, StorageError::Io { action: "write", .. }), "{error}");
+    assert_matches!(&error, StorageError::Io { action: "write", .. });
     assert!(
         error.to_string().contains("group-new.state.new")
             && error.to_string().contains("free some space")
@@ -391,10 +394,10 @@ fn a_full_disk_that_fails_an_overwrite_poisons_the_store() {
         store.load(&main()).expect("a sound disk");
         disk.fill_up_after(space);
         let error = save(&mut store, &small(8)).expect_err("the disk is full");
-        assert!(matches!(&error, StorageError::Io { action: "write", .. }), "{error}");
+        assert_matches!(&error, StorageError::Io { action: "write", .. });
         disk.kill();
         let error = save(&mut store, &small(8)).expect_err("poisoned");
-        assert!(matches!(error, StorageError::Poisoned { .. }), "{error}");
+        assert_matches!(error, StorageError::Poisoned { .. });
         assert_eq!(load(&disk), Some(small(7)));
     }
 }
@@ -408,7 +411,7 @@ fn a_state_that_is_too_large_changes_nothing() {
     record.proclaimed = vec![0; SLOT_LEN].into();
     let error =
         store.save(&[(group("other"), small(1)), (main(), large)]).expect_err("it is too large");
-    assert!(matches!(error, StorageError::TooLarge { max: SLOT_LEN, .. }), "{error}");
+    assert_matches!(error, StorageError::TooLarge { max: SLOT_LEN, .. });
     assert!(!disk.has(&file_name(&group("other"))), "no part of the batch was saved");
     save(&mut store, &small(8)).expect("not poisoned");
 }
@@ -428,7 +431,7 @@ fn a_file_of_another_owner_is_refused() {
     let mut other = Store::open(disk.clone(), cluster(), node("b")).expect("it can be synced");
     for error in [other.load(&main()).map(drop), other.save(&[(main(), small(8))])] {
         let error = error.expect_err("it belongs to a");
-        assert!(matches!(error, StorageError::WrongOwner { .. }), "{error}");
+        assert_matches!(error, StorageError::WrongOwner { .. });
         assert!(
             error.to_string().contains("belongs to test/main/a, not to test/main/b"),
             "{error}"

@@ -133,6 +133,8 @@ impl WillingnessTracker {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     const IDLE_DELAY: Duration = Duration::from_nanos(50);
@@ -195,8 +197,9 @@ mod tests {
         assert_eq!(reported(&mut willingness, 1, true), None);
         willingness.set_fit(false, "warming up".to_owned());
         let input = willingness.next_input(Time(2), true, IDLE_DELAY);
-        assert!(
-            matches!(input, Some(Input::SetWillingness(Willingness::Unfit, Some(why))) if why == "warming up")
+        assert_matches!(
+            input,
+            Some(Input::SetWillingness(Willingness::Unfit, Some(why))) if why == "warming up"
         );
         willingness.set_fit(true, String::new());
         assert_eq!(reported(&mut willingness, 3, true), Some(Willingness::Willing));

@@ -1,5 +1,7 @@
 //! Transfers and drains that wait for the runs, in virtual time.
 
+use std::assert_matches;
+
 use tokio::time::{Instant, sleep, timeout};
 
 use super::*;
@@ -220,7 +222,7 @@ async fn a_refusal_comes_before_any_wait_and_holds_no_run_back() {
     let to_itself = Order::Transfer { to: Some(scene.old.clone()), waits: true };
     for (earlier, order) in [TRANSFER, DRAIN, to_itself].iter().enumerate() {
         let done = scene.send_once(order).await;
-        assert!(matches!(done, Err(NotDone::Refused(_))), "{done:?}");
+        assert_matches!(done, Err(NotDone::Refused(_)));
 
         scene.run("export").await;
         assert_eq!(scene.attempts("export").len(), earlier + 1);
@@ -241,7 +243,7 @@ async fn a_move_is_refused_if_the_successors_become_unfit_during_its_wait() {
             }
         });
 
-        assert!(matches!(done, Err(NotDone::Refused(_))), "{done:?}");
+        assert_matches!(done, Err(NotDone::Refused(_)));
         assert_eq!(scene.cluster.leader().await, scene.old);
     }
 }
@@ -283,7 +285,7 @@ async fn a_waiting_move_does_not_keep_an_unfit_leader() {
         if order == DRAIN {
             assert!(done.is_ok() && old.is_drained(), "{done:?}");
         } else {
-            assert!(matches!(done, Err(NotDone::Overtaken(_))), "{done:?}");
+            assert_matches!(done, Err(NotDone::Overtaken(_)));
         }
     }
 }

@@ -1,5 +1,6 @@
 //! The conformance test for [`Transport::send_heartbeat`].
 
+use std::assert_matches;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -56,7 +57,7 @@ pub async fn a_heartbeat_is_answered_or_given_back<C: Cluster>(cluster: &mut C) 
         tokio::select! {
             biased;
             outcome = &mut first => {
-                assert!(matches!(outcome, None | Some(Err(CallError::Timeout))), "{outcome:?}");
+                assert_matches!(outcome, None | Some(Err(CallError::Timeout)));
                 true
             }
             () = tokio::time::sleep(Duration::from_millis(10)) => false,
@@ -67,7 +68,7 @@ pub async fn a_heartbeat_is_answered_or_given_back<C: Cluster>(cluster: &mut C) 
     let last = send(&a, &b.node, 22, PATIENCE * 3);
     stop([b]).await;
     let outcome = with_timeout(last).await;
-    assert!(matches!(outcome, None | Some(Err(_))), "{outcome:?}");
+    assert_matches!(outcome, None | Some(Err(_)));
     stop([a]).await;
 }
 

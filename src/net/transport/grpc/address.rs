@@ -98,6 +98,8 @@ pub fn check_address(text: &str) {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[test]
@@ -162,7 +164,7 @@ mod tests {
             "https://a:1",
             "a/b:1",
         ] {
-            assert!(matches!(Address::parse(text), Err(TransportError::Address { .. })), "{text}");
+            assert_matches!(Address::parse(text), Err(TransportError::Address { .. }), "{text}");
         }
     }
 }

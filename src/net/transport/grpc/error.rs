@@ -131,6 +131,6 @@ mod tests {
     #[cfg(unix)]
     fn a_lookup_without_files_does_not_blame_the_name() {
         let cause = cause_of(rustix::io::Errno::MFILE.into());
-        assert!(matches!(&cause, PeerCause::Unreachable(text) if text.contains("os error 24")));
+        std::assert_matches!(&cause, PeerCause::Unreachable(text) if text.contains("os error 24"));
     }
 }

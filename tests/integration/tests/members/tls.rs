@@ -6,6 +6,7 @@ mod files;
 mod http;
 mod renewal;
 
+use std::assert_matches;
 use std::path::Path;
 use std::process::Command;
 use std::sync::Arc;
@@ -342,7 +343,7 @@ async fn admin_commands_need_an_operator_certificate() {
     let foreign = Security::Tls(Authority::new().tls(&["operator.planner"]));
     let error =
         status::ask(&address, None, &foreign, PATIENCE).await.expect_err("another authority");
-    assert!(matches!(error, CallError::Tls(_)), "{error:?}");
+    assert_matches!(error, CallError::Tls(_));
 
     let campaign =
         async |security| status::order(&address, None, security, &Order::Campaign, PATIENCE).await;

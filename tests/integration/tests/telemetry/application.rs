@@ -1,6 +1,7 @@
 //! Links between the application's spans and elections: `Leadership::link`, carriers, and the
 //! callers of commands. The *bridge* is the real `tracing-opentelemetry` layer.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use hustings::elector::{CarrierError, Fence, LeadError, Leadership, LinkOutcome, TransferError};
@@ -372,10 +373,7 @@ pub(crate) async fn a_transfer_links_to_its_caller() {
         while let Err(refused) =
             patiently(traced.electors[traced.leader().await].transfer_to(None)).await
         {
-            assert!(
-                matches!(refused, TransferError::NotLeader { .. } | TransferError::NoSuccessor),
-                "{refused}"
-            );
+            assert_matches!(refused, TransferError::NotLeader { .. } | TransferError::NoSuccessor);
             tokio::time::sleep(Duration::from_millis(2)).await;
         }
     }
@@ -515,5 +513,5 @@ async fn campaign_now_on_a_stopped_member_returns_stopped() {
     let traced = TracedCluster::of(1).await;
     traced.leader().await;
     traced.stop().await;
-    assert!(matches!(traced.electors[0].campaign_now(), Err(LeadError::Stopped)));
+    assert_matches!(traced.electors[0].campaign_now(), Err(LeadError::Stopped));
 }

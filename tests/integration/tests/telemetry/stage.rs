@@ -2,6 +2,7 @@
 //!
 //! A [`Player`] emits the events of one node, and [`Exported`] holds the spans that result.
 
+use std::assert_matches;
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::sync::{Arc, LazyLock, Mutex};
@@ -171,8 +172,9 @@ fn assert_well_formed(span: &SpanData) {
 
     let keys: Vec<_> = span.attributes.iter().map(|a| a.key.as_str()).collect();
     assert_unique_keys(&span.name, &keys);
-    assert!(
-        matches!(attribute(span, "raft.event.sequence"), Some(Value::I64(_))),
+    assert_matches!(
+        attribute(span, "raft.event.sequence"),
+        Some(Value::I64(_)),
         "{}: {span:#?}",
         span.name
     );

@@ -1,5 +1,6 @@
 //! `FencedResource` on SQLite, in jobs and in steps. tests/fence/cases has PostgreSQL.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use hustings::agent::{Retry, Task};
@@ -34,7 +35,7 @@ async fn an_attempt_that_has_timed_out_cannot_write_after_its_retry() {
 
     assert_eq!(first.fence(), retry.fence());
     write(&db, &retry).unwrap();
-    assert!(matches!(write(&db, &first), Err(FenceError::Ended(_))));
+    assert_matches!(write(&db, &first), Err(FenceError::Ended(_)));
     assert_eq!(count_orders(&db), 1);
 }
 
@@ -57,10 +58,7 @@ async fn a_refusal_has_its_reason_and_costs_a_step_no_retry() {
         let ended = task.attempt_stored(&lead, "a", Retry::times(0), async |_| Ok(()), step).await;
 
         let error = *ended.expect_err("it ends the work").downcast().unwrap();
-        assert!(
-            matches!(error, FenceError::Refused { reason, .. } if reason == expected),
-            "{error}"
-        );
+        assert_matches!(error, FenceError::Refused { reason, .. } if reason == expected);
         let root = std::error::Error::source(&error).expect("a root cause").to_string();
         assert!(error.to_string().ends_with(&format!(": {root}")), "{root}");
     }
@@ -125,7 +123,7 @@ async fn a_leadership_that_has_ended_is_refused_whatever_the_tables_say() {
     elector.shutdown().await;
     db.execute("DELETE FROM raft_fence", ()).unwrap();
 
-    assert!(matches!(write(&db, &lead), Err(FenceError::Ended(_))));
+    assert_matches!(write(&db, &lead), Err(FenceError::Ended(_)));
     assert_eq!(count_orders(&db), 1);
 }
 

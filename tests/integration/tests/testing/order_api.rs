@@ -1,5 +1,6 @@
 //! `Elector::order_job` and `wait_for_job_order`: what reaches the scheduler, and what callers learn.
 
+use std::assert_matches;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
@@ -108,7 +109,7 @@ async fn an_invalid_order_changes_nothing() {
         pause().due(std::time::UNIX_EPOCH),
     ] {
         let result = leader.order_job(order.clone()).await;
-        assert!(matches!(result, Err(JobOrderError::Refused(_))), "{order:?}: {result:?}");
+        assert_matches!(result, Err(JobOrderError::Refused(_)), "{order:?}");
     }
     assert_eq!(leader.status().await.job_orders, []);
 

@@ -1,6 +1,7 @@
 //! Tests scaling a `StatefulSet` by changing only `replicas`. Pods must join and leave the cluster
 //! without admin commands.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use crate::cluster::{Plan, TurmoilCluster};
@@ -144,7 +145,7 @@ fn a_pod_that_was_away_for_too_long_joins_again() {
         let others_removed_it = |cluster: &TurmoilCluster| elector(cluster, 0).members().len() == 3;
         cluster.until(LEAVES, others_removed_it).expect("it is gone");
         let working = Vec::from_iter(cluster.history().running().iter().map(|work| work.member));
-        assert!(matches!(working[..], [0..3]), "one of the other pods must work: {working:?}");
+        assert_matches!(working[..], [0..3], "one of the other pods must work");
 
         cluster.network().release();
         until_votes(&mut cluster, JOINS, &[0, 1, 2, 3]);

@@ -1,5 +1,7 @@
 //! Tests of plain `hustings watch`, and the fabricated surveys that the screen's tests share.
 
+use std::assert_matches;
+
 use hustings::NodeId;
 use hustings::message::CallError;
 use hustings::status::{ConditionStatus, Status};
@@ -71,7 +73,7 @@ fn retries_are_counted_in_text_and_listed_in_json() {
         assert_eq!(log.lines(&survey, Duration::from_secs(term)), [""; 0]);
     }
     let summary = log.lines(&attempt(20, "request 5 timed out"), Duration::from_secs(30));
-    assert!(matches!(&summary[..], [line] if line.contains("15 more failures")), "{summary:?}");
+    assert_matches!(&summary[..], [line] if line.contains("15 more failures"));
 
     let json = changes_json(&facts(&attempt(6, "error")), &facts(&attempt(7, "error")));
     assert_eq!(json.len(), 3, "{json:?}"); // The leader and two members' roles have changed.

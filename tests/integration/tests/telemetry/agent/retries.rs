@@ -1,5 +1,6 @@
 //! `Task::attempt_stored` and `Task::take_over` in a queue, in virtual time.
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -122,21 +123,21 @@ async fn a_panic_and_a_busy_gate_are_failures_and_each_step_has_its_own_count() 
     let ((_elector, lead), task) = (alone().await, Task::announce("trip"));
     let panics = async |_| -> Result<(), BoxError> { panic!("a bug") };
     let attempt = task.attempt_stored(&lead, "a", RETRY, keep_in_memory, panics).await.unwrap();
-    assert!(matches!(attempt, Attempt::Failed { wait, .. } if wait == 4 * SECOND), "{attempt:?}");
-    assert!(matches!(
+    assert_matches!(attempt, Attempt::Failed { wait, .. } if wait == 4 * SECOND);
+    assert_matches!(
         task.attempt_stored(&lead, "a", RETRY, keep_in_memory, panics).await,
         Ok(Attempt::NotDue { .. })
-    ));
+    );
     let busy = async |_| Err::<(), _>(OutdatedFence { fence: 2, newest: 2 }.into());
     let undo = task.compensating("a");
-    assert!(matches!(
+    assert_matches!(
         undo.attempt_stored(&lead, "b", RETRY, keep_in_memory, busy).await,
         Ok(Attempt::Failed { .. })
-    ));
+    );
     // A lower limit applies to the stored count, and the step does not run again.
     let lowered =
         task.attempt_stored(&lead, "b", Retry::times(0), keep_in_memory, async |_| Ok(())).await;
-    assert!(matches!(lowered, Ok(Attempt::GaveUp { .. })));
+    assert_matches!(lowered, Ok(Attempt::GaveUp { .. }));
 }
 
 async fn keep_in_memory(_: Task) -> Result<(), BoxError> {

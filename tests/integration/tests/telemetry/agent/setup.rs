@@ -1,5 +1,6 @@
 //! Mistakes in the set-up that lose agent spans: one warning each, and none without OpenTelemetry.
 
+use std::assert_matches;
 use std::time::SystemTime;
 
 use hustings::agent::{Agent, Task};
@@ -43,7 +44,7 @@ fn warnings(filter: &str, traces: Option<&str>, is_global: bool) -> Option<Vec<S
 
 fn assert_one(warnings: Option<Vec<String>>, fix: &str) {
     if let Some(warnings) = warnings {
-        assert!(matches!(&warnings[..], [one] if one.contains(fix)), "{warnings:?}");
+        assert_matches!(&warnings[..], [one] if one.contains(fix));
     }
 }
 

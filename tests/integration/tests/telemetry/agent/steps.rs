@@ -1,5 +1,6 @@
 //! `Task::run` and `Task::take_over` under real leaderships.
 
+use std::assert_matches;
 use std::collections::HashMap;
 use std::future::pending;
 use std::time::{Duration, SystemTime};
@@ -155,7 +156,7 @@ async fn after_a_request_to_stop_the_step_in_hand_finishes_and_no_other_starts()
     });
     assert_eq!(in_hand.await.unwrap(), 7);
     let next = patiently(task.run(&lead, "b", never)).await;
-    assert!(matches!(step_error(next), StepError::NotStarted(_)));
+    assert_matches!(step_error(next), StepError::NotStarted(_));
 }
 
 #[tokio::test]
@@ -178,7 +179,7 @@ async fn a_lost_lease_ends_the_step_and_the_successor_records_only_the_outage() 
         cut_at = Some(SystemTime::now());
         never(step).await
     });
-    assert!(matches!(step_error(patiently(lost).await), StepError::LeaseLost(_)));
+    assert_matches!(step_error(patiently(lost).await), StepError::LeaseLost(_));
     assert_eq!(named(&spans("trip"), "task.step").status, Status::error("lease_lost"));
 
     let (_cut_off, during) = (electors.remove(at), Task::announce("during"));

@@ -4,6 +4,7 @@
 //! stored task keeps these facts in the entries `started/STEP` and `lost/STEP`. The last retry
 //! after a loss runs *alone*, without other steps, so that only the step at fault gives up.
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 use std::future::{pending, ready};
 use std::sync::{Arc, Mutex};
@@ -143,7 +144,7 @@ async fn a_success_a_refused_fence_and_a_dropped_step_are_not_counted() {
     assert_eq!(*stored.lock().unwrap(), fresh);
 
     let attempt = load().attempt_stored(&lead, "a", ONCE, save, async |_| Ok(())).await;
-    assert!(matches!(attempt, Ok(Attempt::Done(()))));
+    assert_matches!(attempt, Ok(Attempt::Done(())));
     assert_eq!(*stored.lock().unwrap(), fresh);
 }
 
@@ -173,7 +174,7 @@ async fn a_step_inside_one_that_runs_alone_does_not_wait() {
 
     let inner = |_| task.attempt_stored(&lead, "b", ONCE, save, async |_| Ok(()));
     let outer = timeout(SECOND, task.attempt_stored(&lead, "a", ONCE, save, inner)).await;
-    assert!(matches!(outer, Ok(Ok(Attempt::Done(Attempt::Done(()))))));
+    assert_matches!(outer, Ok(Ok(Attempt::Done(Attempt::Done(())))));
 }
 
 #[tokio::test]
@@ -187,7 +188,7 @@ async fn lost_and_failed_steps_are_logged_with_their_trace_id() {
 
     let fails = async |_| Err::<(), _>("429".into());
     let attempt = task.attempt_stored(&lead, "a", Retry::times(1), async |_| Ok(()), fails).await;
-    assert!(matches!(attempt, Ok(Attempt::Failed { .. })), "the loss used no retry");
+    assert_matches!(attempt, Ok(Attempt::Failed { .. }), "the loss used no retry");
 
     let lines = log::lines(|line| line.field("trace_id") == format!("{:032x}", 0xabcd));
     assert_eq!(lines.iter().map(|line| line.field("attempt")).collect::<Vec<_>>(), ["1", "2"]);

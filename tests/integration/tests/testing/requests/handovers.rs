@@ -1,5 +1,7 @@
 //! What a handover or a lost lease does to new and open requests.
 
+use std::assert_matches;
+
 use hustings::LossCause;
 
 use super::*;
@@ -39,7 +41,7 @@ async fn a_handover_waits_for_the_open_requests_and_admits_no_new_ones() {
         sleep(8 * SECOND).await;
 
         assert!(clone.holds_lease());
-        assert!(matches!(site.admit(&leader), Admission::Unavailable));
+        assert_matches!(site.admit(&leader), Admission::Unavailable);
         assert!(!site.cluster.elector(&leader).readiness().leads);
     });
 

@@ -1,5 +1,7 @@
 //! The health check: what its failures do to requests, to leadership and to the conditions.
 
+use std::assert_matches;
+
 use super::*;
 
 fn working_job(_: &World) -> Vec<Job> {
@@ -20,8 +22,9 @@ async fn a_leader_without_its_database_hands_over_although_another_job_works() {
         assert!(gap <= limit * SECOND, "{database:?}: {gap:?}");
         assert_eq!((&site.server().await, site.term()), (healthy, term + 1));
         assert_eq!(site.conditions(healthy), [""; 0]);
-        assert!(
-            matches!(site.admit(&leader), Admission::Elsewhere(it) if it.ends_with(healthy.as_str()))
+        assert_matches!(
+            site.admit(&leader),
+            Admission::Elsewhere(it) if it.ends_with(healthy.as_str())
         );
     }
 }

@@ -1,5 +1,7 @@
 //! When a new leader begins to admit requests, and mistakes in the set-up.
 
+use std::assert_matches;
+
 use hustings::StartWhen;
 use hustings::jobs::Jobs;
 
@@ -56,7 +58,7 @@ async fn a_single_member_refuses_requests_and_pages_only_while_its_check_fails()
 
     site.set_database([node.clone()], Database::Down);
     sleep(5 * SECOND).await;
-    assert!(matches!(site.admit(&node), Admission::Unavailable));
+    assert_matches!(site.admit(&node), Admission::Unavailable);
     assert!(site.conditions(&node).contains(&"job_failing"));
 
     site.set_database([node.clone()], Database::Up);
