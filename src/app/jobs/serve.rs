@@ -7,8 +7,9 @@ use std::time::Duration;
 use super::health::{Health, HealthWatch};
 use super::log;
 use crate::member::elector::request_gate::{Pass, RequestGate};
-use crate::member::elector::{BoxError, Elector, GiveUp, Leadership};
+use crate::member::elector::{BoxError, Elector, GiveUp, Leadership, LossCause};
 use crate::member::work::session::requests::RequestsState;
+use crate::member::work::watchdog;
 
 /// With `StartWhen::Elected`, the job checks this often whether the lease is exclusive yet.
 const EXCLUSIVE_CHECK_INTERVAL: Duration = Duration::from_millis(10);
@@ -33,7 +34,7 @@ pub(super) async fn run(
         return Err(GiveUp::new(cause).into());
     }
 
-    let (pass, all_ended) = Pass::new(lead.clone());
+    let (pass, mut all_ended) = Pass::new(lead.clone());
     let requests = Arc::downgrade(&pass);
     let mut server = Server::new(&lead, elector.request_gate(), pass);
     tokio::select! {
@@ -48,8 +49,20 @@ pub(super) async fn run(
         let _cut_off = OnDrop(|| warn_of_open_requests(&lead, requests.strong_count()));
         tokio::select! {
             biased;
-            _ = all_ended => {}
+            _ = &mut all_ended => return Ok(()),
             _ = lead.lease_lost() => {}
+        }
+    }
+
+    // E15: a leader that has stepped down gives up its lease when this job ends. An open request
+    // may still be in a call that has the lease's `valid_until` as its deadline.
+    let lease = &lead.session.lease;
+    if let Some(LossCause::Ended(_)) = lease.loss() {
+        server.set(RequestsState::Ended);
+        tokio::select! {
+            biased;
+            _ = all_ended => {}
+            () = watchdog::until(lease.lapses_at(), lease.clock()) => {}
         }
     }
     Ok(())
@@ -65,8 +78,7 @@ impl<'a> Server<'a> {
     async fn follow(&mut self, mut health: HealthWatch) {
         let clock = self.lead.session.lease.clock();
         while !self.lead.is_exclusive() {
-            crate::member::work::watchdog::until(clock.now() + EXCLUSIVE_CHECK_INTERVAL, clock)
-                .await;
+            watchdog::until(clock.now() + EXCLUSIVE_CHECK_INTERVAL, clock).await;
         }
 
         loop {

@@ -283,8 +283,9 @@ impl Leadership {
     /// [`clock::now`](crate::clock::now); [`Time::ZERO`] once leadership is lost or the work is
     /// asked to stop.
     ///
-    /// It is never later than the work could be cut off: by the `drain_limit` of a handover, by
-    /// `finish_within` for a request, or by its `timeout` for an attempt of a job.
+    /// It is never later than the work could be cut off: by a lapse of the lease, by the
+    /// `drain_limit` of a handover, by `finish_within` for a request, or by its `timeout` for an
+    /// attempt of a job.
     ///
     /// The time may move backwards between calls, because a membership change alters which voters
     /// form the quorum. So call this just before each operation, and do not store the result.

@@ -356,7 +356,7 @@ impl LeaseCell {
 
     /// When the lease counts as lapsed, unless it is renewed. That leaves the work one margin to
     /// stop by itself before [`LeaseCell::expires_at`].
-    fn lapses_at(&self) -> Time {
+    pub(crate) fn lapses_at(&self) -> Time {
         self.end().before(self.margin() * 2)
     }
 

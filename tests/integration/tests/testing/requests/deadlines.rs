@@ -1,6 +1,8 @@
 //! No successor begins before any `valid_until` that the former leader has handed out.
 
 use hustings::internal::LeadershipInternals;
+use hustings::message::{Request, RequestBody, RequestId};
+use hustings::types::{Term, TraceContext};
 
 use super::*;
 
@@ -83,4 +85,44 @@ async fn a_deadline_is_about_one_lease_ahead_until_the_run_is_about_to_time_out(
 
     sleep(8 * SECOND).await;
     assert!((SECOND / 2..=SECOND + SECOND / 10).contains(&time_left(&run)));
+}
+
+/// Shows `leader` a later term, while its lease has time left.
+async fn depose(site: &Site, leader: &NodeId) {
+    let other = site.others(leader).remove(0);
+    let follower = site.cluster.elector(&other);
+    let mut events = follower.events();
+    follower.set_fit(false, "").unwrap();
+    let from = events.next().await.expect("it becomes unfit").who.clone();
+
+    let body = RequestBody::AppendEntries {
+        promise: SECOND / 2,
+        record: None,
+        committed: None,
+        rank: None,
+        election: TraceContext::NONE,
+        advertised: None,
+        timing: None,
+    };
+    let request = Request::new(from, leader.clone(), RequestId(1), Term(site.term() + 1), body);
+    site.cluster.elector(leader).handle(request, TraceContext::NONE, Some(other)).await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_deposed_leader_keeps_its_lease_for_an_open_request() {
+    let site = Site::start_with(builder(10 * SECOND), no_jobs, DEFAULT).await;
+    let leader = site.server().await;
+    let later = async {
+        sleep(SECOND).await;
+        depose(&site, &leader).await;
+    };
+    assert_eq!(overlap(&site, later).await, Duration::ZERO);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_deposed_leader_without_an_open_request_releases_its_lease() {
+    let site = Site::start_with(builder(10 * SECOND), no_jobs, DEFAULT).await;
+    let leader = site.server().await;
+    let gap = site.longest_gap(depose(&site, &leader)).await;
+    assert!(gap < LEASE / 2, "{gap:?}");
 }
