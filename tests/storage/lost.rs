@@ -192,7 +192,7 @@ fn the_lock_of_a_directory_is_an_flock() {
     let dir = dir_with_state();
     let earlier = fs::File::open(dir.path().join("lock")).expect("the lock file");
     rustix::fs::flock(&earlier, rustix::fs::FlockOperation::LockExclusive).expect("it is free");
-    assert_matches!(load(dir.path()), Err(StorageError::Locked { .. }));
+    assert_matches!(try_open(dir.path()), Err(StorageError::Locked { .. }));
 
     rustix::fs::flock(&earlier, rustix::fs::FlockOperation::Unlock).expect("it was held");
     assert_eq!(load(dir.path()).expect("it is free"), Some(state(8)));
