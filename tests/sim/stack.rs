@@ -27,6 +27,13 @@ fn a_new_leader_counts_no_voter_that_has_not_answered_it() {
     assert!(report.violation.is_none(), "{report}");
 }
 
+/// V19: after a recovery from one disk, the sole voter adds a member, and is then paused for 1.5 s.
+#[test]
+fn a_member_that_started_alone_keeps_the_default_tolerance_for_its_stalls() {
+    let (report, _) = stack::operate(900_026, Detail::Hash);
+    assert!(report.violation.is_none(), "{report}");
+}
+
 /// E15: the leader's work is dropped one margin before its lease ends, and the leader then resigns.
 #[test]
 fn a_successor_begins_after_the_valid_until_of_a_lapsed_lease() {

@@ -17,7 +17,7 @@ use super::user::Process;
 use crate::host::sync::Mutex;
 use crate::member::elector::{Elector, RETRY_MAX, Unready, View, WorkState};
 use crate::net::transport::Health;
-use crate::raft::config::Timing;
+use crate::raft::config::{TOLERANCE_RECOMMENDED, Timing};
 use crate::raft::event::Role;
 use crate::raft::quorum::quorum;
 use crate::raft::types::{NodeId, Term, Time};
@@ -31,6 +31,8 @@ pub(super) struct Checker {
     leaderless: Duration,
     /// The size of the largest committed membership that a running member last reported.
     listed: usize,
+    /// The cluster has had a single member, as after a recovery from one disk.
+    had_sole_voter: bool,
     /// The time for which each member has been continuously waiting to lead.
     contends: Vec<Duration>,
     reports: ReportChecker,
@@ -43,6 +45,7 @@ impl Checker {
             idle: vec![None; members],
             leaderless: Duration::ZERO,
             listed: members,
+            had_sole_voter: false,
             contends: vec![Duration::ZERO; members],
             reports: ReportChecker::new(members),
             statuses: Vec::new(),
@@ -67,12 +70,13 @@ impl Checker {
             .extend(snapshot.processes.iter().map(|process| process.as_ref().map(Status::of)));
         let statuses = std::mem::take(&mut self.statuses);
         self.check_leader_exists(snapshot, &statuses, interval);
+        self.had_sole_voter |= self.listed == 1;
         self.track_contenders(snapshot, interval);
         self.reports.on_idle(snapshot, &statuses, interval);
         for at in 0..statuses.len() {
             self.check_idle_leader(snapshot, &statuses, at, interval);
             if let Some(status) = &statuses[at] {
-                check_health(snapshot, at, status);
+                check_health(snapshot, at, status, self.had_sole_voter);
             }
         }
         snapshot.check_call_bounds(&statuses, interval);
@@ -186,9 +190,14 @@ impl Checker {
     }
 }
 
-/// A member whose driver is stalled does not report that it serves.
-fn check_health(snapshot: &Snapshot<'_>, at: usize, status: &Status) {
-    if status.driver_stalled_for > snapshot.timing.election_timeout_max * 5 && status.serves() {
+/// V19: a member whose driver is stalled does not report that it serves.
+fn check_health(snapshot: &Snapshot<'_>, at: usize, status: &Status, had_sole_voter: bool) {
+    let mut bound = snapshot.timing.election_timeout_max * 5;
+    if had_sole_voter && let Ok(default) = Timing::tolerating(TOLERANCE_RECOMMENDED) {
+        bound += default.election_timeout_min;
+    }
+
+    if status.driver_stalled_for > bound && status.serves() {
         let text = format!(
             "member {at} reports itself as serving, but has stalled for {:?}",
             status.driver_stalled_for

@@ -262,6 +262,7 @@ stack! {
     a_storage_that_is_not_awaited: StorageNotAwaited, 300, ["shutdown"];
     an_end_that_is_not_told: EndNotTold, 300, ["shutdown"];
     a_healed_storage_that_counts_as_failed: HealingNotTold, 300, ["readiness", "V17"];
+    a_stalled_loop_that_counts_as_serving: StallNotShown, 1000, ["health"];
     a_member_that_is_ready_and_has_reached_nobody: ReadyUnreached, 300, ["readiness"];
     a_condition_that_never_ends: ConditionNeverEnds, 300, ["conditions"];
     a_follower_that_does_not_say_whom_it_follows: LeaderNotShown, 300, ["V6", "conditions"];
