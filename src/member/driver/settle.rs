@@ -9,6 +9,7 @@
 //! [`Policies::new`].
 
 mod abandon;
+mod consent;
 mod controls;
 mod failback;
 mod failure;
@@ -41,6 +42,7 @@ impl Policies {
             Box::new(standby::ProvisionalDrain),
             // What the core must know of this member.
             Box::new(willingness::Willingness),
+            Box::new(consent::Consent),
             Box::new(abandon::Abandonment),
             Box::new(controls::Controls),
             Box::new(pace::Pacing),
@@ -86,6 +88,9 @@ impl Policies {
         let bootstrap = group.io.bootstrap.deadline(now, &group.group.node);
         let deadline = self.deadline(group.group, now).min(group.group.heartbeat_deadline());
         group.schedule(now, deadline.min(bootstrap));
+
+        // Last, so that work which begins on another thread finds its member's state published.
+        group.group.work.send_deliveries();
         Ok(now)
     }
 

@@ -5,6 +5,7 @@ use std::time::Duration;
 use super::{CollectiveState, ConditionKind, Elector, MemberState, Shared, StatusError};
 use crate::member::driver::Command;
 use crate::member::work::current;
+#[cfg(feature = "jobs")]
 use crate::member::work::link::Message;
 use crate::member::work::running::{FailedRun, RunningWork};
 use crate::observe::conditions::Condition;

@@ -20,7 +20,9 @@ pub(crate) mod stuck;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use super::guard::Guard;
+use tokio::sync::oneshot;
+
+use super::guard::{Delivery, Guard};
 use super::lease_cell::LeaseCell;
 use super::lifecycle::{Activity, Lifecycle};
 use super::link::Link;
@@ -42,6 +44,8 @@ pub(crate) struct Supervisor {
     pub(crate) has_panicked: bool,
     /// The API calls that wait for leadership.
     calls: Vec<start::Call>,
+    /// The guards that are assigned to calls, and not sent yet.
+    deliveries: Vec<(oneshot::Sender<Delivery>, Delivery)>,
     /// A guard that has come back, because its call was cancelled before it accepted the guard.
     returned_guard: Option<Arc<Guard>>,
     /// The lease of the current leadership, shared with its guards.
@@ -74,6 +78,7 @@ impl Supervisor {
             is_on_standby: false,
             has_panicked: false,
             calls: Vec::new(),
+            deliveries: Vec::new(),
             returned_guard: None,
             lease: None,
             work: None,

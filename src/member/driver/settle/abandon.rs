@@ -9,9 +9,10 @@ pub(super) struct Abandonment;
 
 impl Policy for Abandonment {
     fn next_input(&mut self, group: &mut GroupMut<'_>, now: Time) -> Option<Input> {
-        let group = &mut *group.group;
-        if group.work.take_abandonment(&group.node) {
-            group.control(now, Control::AbandonWork);
+        if group.group.work.take_abandonment(&group.group.node) {
+            // The core may stop with its next tick, and a group that has stopped reports nothing.
+            group.diagnose(now);
+            group.group.control(now, Control::AbandonWork);
         }
         None
     }

@@ -18,7 +18,7 @@ impl Policy for WorkStart {
             return Some(Input::WorkStarted);
         }
         if work.can_join(now, node) {
-            work.deliver_guard(now, node);
+            work.hand_out_guard(now, node);
         }
 
         // The core was told that work had started when the guard was made, so undo that.
@@ -30,7 +30,7 @@ impl Policy for WorkStart {
     }
 
     fn after_step(&mut self, group: &mut GroupMut<'_>, now: Time) {
-        group.group.work.deliver_guard(now, &group.group.node);
+        group.group.work.hand_out_guard(now, &group.group.node);
     }
 
     fn due_at(&self, group: &Group, now: Time) -> Time {

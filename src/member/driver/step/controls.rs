@@ -62,7 +62,7 @@ impl GroupMut<'_> {
     }
 
     /// Tells a core without a record whether it may bootstrap.
-    pub(super) fn update_consent(&mut self, now: Time) {
+    pub(in crate::member::driver) fn update_consent(&mut self, now: Time) {
         let Group { node, monitors, .. } = &mut *self.group;
         if node.hard_state().record.is_none() {
             let has_unheard_caller = self.io.inbox.admission().has_unheard_caller();

@@ -157,7 +157,7 @@ impl GroupMut<'_> {
             // work stalled and has lost its lease already.
             Outcome::Failed => {
                 let successor = self.group.successor_after_failure();
-                self.group.control(now, Control::SuccessorAfterFailure(successor));
+                self.group.control_before_step(now, Control::SuccessorAfterFailure(successor));
             }
             Outcome::Stopped => {}
         }

@@ -1,7 +1,8 @@
 //! Decides when a group's work may start, and which waiting API calls get the term's guard. The
 //! work has ended when the last of them drops that guard.
 //!
-//! If `can_start` holds, the driver tells the core that work starts, and then calls `deliver_guard`.
+//! If `can_start` holds, the driver tells the core that work starts, and then calls
+//! `hand_out_guard`.
 
 use std::sync::Arc;
 
@@ -90,17 +91,24 @@ impl Supervisor {
         if starts_at > now { starts_at } else { lease.begin() }
     }
 
-    /// Gives the term's guard to the calls that may start, once the core has accepted the work.
-    pub(crate) fn deliver_guard(&mut self, now: Time, node: &Node) {
+    /// Assigns the term's guard to the calls that may start, once the core has accepted the work.
+    /// They get it with [`Supervisor::send_deliveries`].
+    pub(crate) fn hand_out_guard(&mut self, now: Time, node: &Node) {
         let Some(guard) = self.current_guard(node) else { return };
 
         for call in std::mem::take(&mut self.calls) {
             if self.may_lead(&call, now, node) {
-                // A call that is cancelled by now drops the delivery, which returns the guard.
-                drop(call.caller.send(Delivery::of(guard.clone())));
+                self.deliveries.push((call.caller, Delivery::of(guard.clone())));
             } else {
                 self.calls.push(call);
             }
+        }
+    }
+
+    pub(crate) fn send_deliveries(&mut self) {
+        for (caller, delivery) in self.deliveries.drain(..) {
+            // A call that is cancelled by now drops the delivery, which returns the guard.
+            drop(caller.send(delivery));
         }
     }
 
