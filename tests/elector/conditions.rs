@@ -316,10 +316,13 @@ async fn dropping_a_leader_without_shutdown_logs_the_lease_wait() {
             elector.shutdown().await;
         }
         drop(elector);
-
-        let is_logged = logged(group, "a", "")
-            .iter()
-            .any(|line| line.field("message").contains("wait for the lease to expire"));
-        assert_eq!(is_logged, !shuts_down);
     }
+
+    // One thread writes these lines in order, so a line for the first group would be there by now.
+    let is_logged = |group| {
+        let lines = logged(group, "a", "");
+        lines.iter().any(|line| line.field("message").contains("wait for the lease to expire"))
+    };
+    until("the line is logged", || is_logged("dropped")).await;
+    assert!(!is_logged("left"));
 }
