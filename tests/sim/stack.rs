@@ -34,6 +34,21 @@ fn a_member_that_started_alone_keeps_the_default_tolerance_for_its_stalls() {
     assert!(report.violation.is_none(), "{report}");
 }
 
+/// V17: a member is moved while a voter is cut off, and then loses its disk. That voter is elected.
+#[test]
+fn a_new_leader_learns_the_address_of_a_move_that_it_missed() {
+    let (report, _) = stack::operate(20_003_100_596, Detail::Hash);
+    assert!(report.violation.is_none(), "{report}");
+}
+
+/// F1: the tolerance is 10 s, and a round trip takes 2.2 s. The only bootstrap member of two pods
+/// loses its disk.
+#[test]
+fn a_wiped_pod_finds_its_cluster_at_the_greatest_distance() {
+    let (report, _) = stack::operate(20_003_100_410, Detail::Hash);
+    assert!(report.violation.is_none(), "{report}");
+}
+
 /// E15: the leader's work is dropped one margin before its lease ends, and the leader then resigns.
 #[test]
 fn a_successor_begins_after_the_valid_until_of_a_lapsed_lease() {

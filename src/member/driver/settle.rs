@@ -9,6 +9,7 @@
 //! [`Policies::new`].
 
 mod abandon;
+mod addresses;
 mod consent;
 mod controls;
 mod failback;
@@ -46,6 +47,8 @@ impl Policies {
             Box::new(abandon::Abandonment),
             Box::new(controls::Controls),
             Box::new(pace::Pacing),
+            // What the peers must know.
+            Box::new(addresses::MissedAddresses::default()),
             // Handovers. One that has begun leaves those below it nothing to do.
             Box::new(transfer::RequestedTransfer),
             Box::new(failure::AfterFailure),

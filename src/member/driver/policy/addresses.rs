@@ -14,7 +14,6 @@ mod stored;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
-use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
@@ -26,9 +25,6 @@ use crate::raft::record::MEMBERS_MAX;
 use crate::raft::types::NodeId;
 
 pub(crate) use stored::AddressStore;
-
-/// The time to listen for an existing cluster if an `AddressRule` is set, which needs DNS lookups.
-pub(crate) const LISTEN_TIME_WITH_RULE: Duration = Duration::from_secs(2);
 
 /// The limit on the former addresses that are remembered for one node.
 const SUPERSEDED_MAX: usize = 16;
@@ -122,6 +118,17 @@ impl Addresses {
 
         let updates = parse(encoded).into_iter().take(MEMBERS_MAX * 2);
         updates.filter(|update| self.is_newer(update)).collect()
+    }
+
+    /// Whether an operator has set an address here that is newer than in that member's last request.
+    pub(crate) fn has_newer_than(&self, member: &NodeId) -> bool {
+        let theirs = self.last_received.get(member).map(|encoded| parse(encoded));
+        let their_version = |node: &NodeId| {
+            theirs.iter().flatten().find(|it| it.node == *node).map_or(0, |it| it.version)
+        };
+
+        let mut own = self.learned.keys().filter_map(|node| Some((node, self.in_force(node)?)));
+        own.any(|(node, learned)| learned.version > their_version(node))
     }
 
     /// An address from another member's list (version 0) only fills a gap. Between equal versions

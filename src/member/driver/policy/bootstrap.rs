@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use super::addresses::{Addresses, LISTEN_TIME_WITH_RULE};
+use super::addresses::Addresses;
 use crate::raft::config::Timing;
 use crate::raft::node::{Consent, Node};
 use crate::raft::record::Record;
@@ -15,6 +15,10 @@ use crate::raft::types::{NodeId, Time};
 /// The longest time to listen for connections. An added member redials often enough to connect
 /// within it.
 const LISTEN_TIME_MAX: Duration = Duration::from_secs(1);
+/// The least time to listen if an `AddressRule` is set, which needs DNS lookups.
+const LISTEN_TIME_WITH_RULE: Duration = Duration::from_secs(2);
+/// The round trips until a probe is answered: one each for TCP, TLS and the probe.
+const PROBE_ROUND_TRIPS: u32 = 3;
 /// The listening is extended in steps of this length.
 const EXTENSION_STEP: Duration = Duration::from_millis(10);
 
@@ -64,6 +68,15 @@ impl Bootstrap {
 
     /// Returns the length of the listening period.
     pub(crate) fn listen_time(timing: &Timing, has_rule: bool) -> Duration {
+        // With a rule, this member probes the unlisted nodes, however far they are. Their replies
+        // take less time than the restart quarantine, which such a bootstrap keeps anyway.
+        let probes =
+            if has_rule { timing.distance_max() * PROBE_ROUND_TRIPS } else { Duration::ZERO };
+        Bootstrap::contact_time(timing, has_rule).max(probes)
+    }
+
+    /// Returns the time within which an added member must connect to one with an empty disk.
+    pub(crate) fn contact_time(timing: &Timing, has_rule: bool) -> Duration {
         if has_rule {
             LISTEN_TIME_WITH_RULE
         } else {

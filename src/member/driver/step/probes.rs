@@ -63,7 +63,7 @@ impl GroupMut<'_> {
         members.review_quarantine(now, node);
     }
 
-    pub(super) fn probe(&mut self, to: &NodeId) {
+    pub(in crate::member::driver) fn probe(&mut self, to: &NodeId) {
         if let Some(request) = self.probe_request(to) {
             self.io.calls.probe(self.group.index, request, self.group.node.timing());
         }

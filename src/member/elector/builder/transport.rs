@@ -147,7 +147,7 @@ impl ElectorBuilder {
         };
 
         let rule = self.address_rule();
-        let listen_time = Bootstrap::listen_time(&config.timing, rule.is_some());
+        let listen_time = Bootstrap::contact_time(&config.timing, rule.is_some());
         let transport = GrpcTransport::with_net(self.net.clone(), grpc).with_rule(rule);
         Ok(Arc::new(transport.with_pacing(config, listen_time)))
     }

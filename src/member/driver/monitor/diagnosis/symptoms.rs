@@ -12,7 +12,7 @@ use super::readiness::is_listed;
 use crate::member::driver::disk_check::DiskCheck;
 use crate::member::driver::monitor::stalls;
 use crate::member::driver::peers::{Peers, judged_timeout};
-use crate::member::driver::policy::addresses::LISTEN_TIME_WITH_RULE;
+use crate::member::driver::policy::bootstrap::Bootstrap;
 use crate::member::driver::standby::NoWork;
 use crate::member::work::running::ApplicationFault;
 use crate::observe::conditions::{ConditionKind, PeerCause, PeerState, Severity};
@@ -289,7 +289,7 @@ impl Symptoms {
                 // time in which they first listen for an existing cluster.
                 let states = peers.unresponsive_or_all(node);
                 let grace = if states.iter().all(|peer| peer.cause == PeerCause::Answers) {
-                    LISTEN_TIME_WITH_RULE + timing.election_timeout_max
+                    Bootstrap::listen_time(timing, true) + timing.election_timeout_max
                 } else {
                     timing.election_timeout_min / 2
                 };
