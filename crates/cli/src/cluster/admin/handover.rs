@@ -109,14 +109,22 @@ impl<'a> Handover<'a> {
             return Next::Repeat;
         }
 
+        // The last run may end between the loss of the request and this poll.
+        let awaited_runs = self.awaits_runs();
         let is_up = self.poll().await;
         match reply {
             Err(error @ (OrderError::Call(_) | OrderError::Overtaken(_))) => {
-                let next = timeout_at(self.deadline, self.recover(&error, is_up)).await;
+                let deadline = self.deadline;
+                let recovery = self.recover(&error, is_up, awaited_runs);
+                let next = timeout_at(deadline, recovery).await;
                 next.ok().flatten().unwrap_or(Next::End(Err(error)))
             }
             reply => Next::End(reply),
         }
+    }
+
+    fn awaits_runs(&self) -> bool {
+        self.groups.iter().any(Progress::awaits_runs)
     }
 
     fn record_wait(&mut self) {
@@ -138,10 +146,16 @@ impl<'a> Handover<'a> {
 
     /// Finds out how to go on after the member has stopped or lost its leadership, or a proxy has
     /// ended a long request. Returns `None` if the error stands.
-    async fn recover(&mut self, error: &OrderError, is_up: bool) -> Option<Next> {
+    async fn recover(
+        &mut self,
+        error: &OrderError,
+        is_up: bool,
+        awaited_runs: bool,
+    ) -> Option<Next> {
         let may_have_waited = self.has_waited
             || matches!(error, OrderError::Overtaken(_))
-            || self.groups.iter().any(Progress::awaits_runs);
+            || awaited_runs
+            || self.awaits_runs();
         match self.order {
             Order::Transfer { waits: true, .. } if may_have_waited => {
                 return self.follow_transfer().await;
