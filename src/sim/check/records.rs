@@ -240,7 +240,7 @@ impl Records {
             return Ok(());
         }
 
-        let exclusive = step.node.lease().is_some_and(|lease| lease.is_exclusive(step.now));
+        let exclusive = was_exclusive_at_append(step, id);
         let committed = step.before.committed.max(step.node.committed().map(|record| record.id));
         hold!(exclusive, "L6", "changes a member in {id}, but is not exclusive");
         hold!(
@@ -442,6 +442,18 @@ struct Voters {
     before: usize,
     after: usize,
     all: usize,
+}
+
+/// Whether the leader was exclusive when it appended `id`. It may revoke its lease later in the step.
+fn was_exclusive_at_append(step: &Step<'_>, id: RecordId) -> bool {
+    let Some(mut lease) = step.node.lease().cloned() else { return false };
+
+    let kinds = step.out.events.iter().map(|event| &event.kind);
+    let mut later = kinds.skip_while(
+        |kind| !matches!(kind, EventKind::RecordAppended { id: appended, .. } if *appended == id),
+    );
+    lease.revoked &= !later.any(|kind| matches!(kind, EventKind::GuardRevoked { .. }));
+    lease.is_exclusive(step.now)
 }
 
 /// L6: at most one member changes, in the way that `cause` states.

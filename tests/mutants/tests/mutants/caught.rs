@@ -44,6 +44,13 @@ fn caught(mutant: Mutant, bias: Bias, mut seeds: Range<u64>) -> Option<(u64, &'s
     caught
 }
 
+/// The table assigns this fault to a scripted test. The checker of random runs must report it too.
+#[test]
+fn the_checker_reports_a_change_before_the_leader_is_exclusive() {
+    let found = caught(Mutant::ChangeBeforeExclusive, Bias::None, 0..200);
+    assert_eq!(found.map(|(_, property)| property), Some("L6"));
+}
+
 /// Whether that test of this program fails with the fault.
 fn fails(test: &str, mutant: Mutant) -> bool {
     let me = std::env::current_exe().expect("this program's path");
