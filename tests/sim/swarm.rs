@@ -28,6 +28,20 @@ fn the_same_seed_gives_the_same_run() {
     );
 }
 
+/// V17: a former disk returns after several changes of members, while the leader proclaims.
+#[test]
+fn an_outdated_member_catches_up_under_checkpoints() {
+    let report = swarm::run(50_003_101_092, Bias::None, Detail::Hash);
+    assert!(report.violation.is_none(), "{report}");
+}
+
+/// V17 and D4: no member recognizes a backup, which is then elected.
+#[test]
+fn a_leader_on_an_unrecognized_backup_counts_as_able_to_vote() {
+    let report = swarm::run(50_003_104_391, Bias::None, Detail::Hash);
+    assert!(report.violation.is_none(), "{report}");
+}
+
 /// The runs are identical on every platform. After an intended change of the core's behaviour,
 /// `HUSTINGS_REWRITE=1 cargo test -F sim --test sim pinned` records the new ones.
 #[test]

@@ -53,7 +53,7 @@ pub(super) struct Claims {
     backoff: Duration,
     /// The members that hold nothing newer than this node.
     denied_by: Vec<NodeId>,
-    /// A record that the leader has confirmed, and will send with its next message.
+    /// A record that the leader has confirmed. Its next message has this one or a successor.
     confirmed: Option<Arc<Record>>,
 }
 
@@ -87,10 +87,17 @@ impl Claims {
     }
 
     /// Whether a record may be accepted without probing: it is not newer, the leader has confirmed
-    /// it, or each of its quorums includes a voter that this node knows.
+    /// its members, or each of its quorums includes a voter that this node knows.
     fn is_credible(&self, common: &Common, record: &Arc<Record>) -> bool {
         let is_old = common.hard.last() >= Some(record.id);
-        is_old || common.quorums_intersect(record) || self.confirmed.as_ref() == Some(record)
+        is_old || common.quorums_intersect(record) || self.has_confirmed_members(record)
+    }
+
+    /// V17: a leader that proclaims without pause never sends the very record that it has confirmed.
+    fn has_confirmed_members(&self, record: &Record) -> bool {
+        self.confirmed.as_ref().is_some_and(|confirmed| {
+            confirmed.id.term == record.id.term && confirmed.members == record.members
+        })
     }
 
     /// Probes every member for its record, with backoff. This happens in any role, since the
@@ -168,7 +175,7 @@ impl Claims {
         Some(record.clone())
     }
 
-    /// Accepts this record from now on: the current leader has confirmed it, and sends it next.
+    /// Accepts this record's members from now on: the current leader has confirmed them.
     pub(super) fn trust(&mut self, record: Arc<Record>) {
         *self = Claims { confirmed: Some(record), ..Claims::default() };
     }

@@ -88,9 +88,12 @@ fn can_vote(cluster: &Cluster, record: &Record, at: usize) -> bool {
     let is_named = record.has_voter(&host.name, state.disk);
     let is_free = node.promises().quarantine_until() <= host.local(cluster.now());
 
-    // A backup votes under its old id only if the leader does not recognize it (D4).
+    // A backup votes under its old id only if the leader does not recognize it (D4). It may
+    // then be that leader itself.
     let mut nodes = (0..cluster.len()).filter_map(|at| cluster.node(at));
-    let is_heard = !host.disk.is_outdated() || nodes.any(|leader| leader.reaches(&host.name));
+    let is_heard = !host.disk.is_outdated()
+        || cluster.is_exclusive(at)
+        || nodes.any(|leader| leader.reaches(&host.name));
 
     is_admitted && is_named && is_free && is_heard
 }

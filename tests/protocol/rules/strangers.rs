@@ -551,11 +551,39 @@ fn a_record_without_quorum_overlap_is_accepted_once_the_leader_confirms_it() {
     assert_eq!(
         verdict(&a.ask(&b, 2, append_entries(Some(other), None))),
         refused(Reason::Unverified),
-        "that very record"
+        "only those members"
     );
 
     assert!(verdict(&a.ask(&b, 2, append_entries(Some(record), None))).is_granted());
     assert_eq!(a.last(), id(2, 9));
+}
+
+/// V17: the leader has proclaimed again since its reply.
+#[test]
+fn a_confirmation_covers_later_records_only_if_they_have_the_same_members() {
+    for (members, is_accepted) in [("bde", true), ("bdf", false)] {
+        let mut a = abc().start();
+        let b = a.peer("b");
+        a.follow("b", 2);
+        let record = Record { id: id(2, 9), parent: id(2, 8), ..record_of("bde", 2, 9) };
+        let out = a.ask(&b, 2, append_entries(Some(record.clone()), None));
+
+        let record = Some(Arc::new(record));
+        let body = ReplyBody::Vote {
+            remainder: Duration::ZERO,
+            record,
+            leader_hint: None,
+            voted_for: None,
+        };
+        for question in &out.requests {
+            let answer = a.reply(question, 2, refused(Reason::RecordBehind), body.clone());
+            a.step(Input::Reply(answer));
+        }
+
+        let later = Record { id: id(2, 11), parent: id(2, 10), ..record_of(members, 2, 11) };
+        a.ask(&b, 2, append_entries(Some(later), None));
+        assert_eq!(a.last() == id(2, 11), is_accepted, "{members}");
+    }
 }
 
 /// A record that lists none of the node's known peers could belong to another cluster.
