@@ -15,6 +15,7 @@ use hustings::{BoxError, Elector, ElectorBuilder, Leadership, NodeId};
 use opentelemetry_sdk::trace::{InMemorySpanExporter, SdkTracerProvider};
 use tempfile::TempDir;
 use tokio::net::TcpListener;
+use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::task::JoinHandle;
 
 use crate::support::electors::{node, shipped};
@@ -28,6 +29,9 @@ mod example;
 
 /// The number of initial members. Later members join, and are not on the initial peer lists.
 const FOUNDERS: usize = 3;
+
+/// A cluster has about 80 open files, and the hard limit of the process may be 1,024.
+static CLUSTERS: Semaphore = Semaphore::const_new(8);
 
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum Kind {
@@ -47,6 +51,7 @@ pub(super) struct TransportCluster {
     pub(super) spans: InMemorySpanExporter,
     tracer: SdkTracerProvider,
     pub(super) work: Arc<Mutex<Work>>,
+    _place: SemaphorePermit<'static>,
 }
 
 pub(super) struct Host {
@@ -75,6 +80,7 @@ impl TransportCluster {
         kind: Kind,
         timing: Timing,
     ) -> (TransportCluster, usize, [usize; 2]) {
+        let place = CLUSTERS.acquire().await.expect("it is never closed");
         let spans = InMemorySpanExporter::default();
         let mut cluster = TransportCluster {
             kind,
@@ -86,6 +92,7 @@ impl TransportCluster {
             tracer: SdkTracerProvider::builder().with_simple_exporter(spans.clone()).build(),
             spans,
             work: Arc::default(),
+            _place: place,
         };
         for at in 0..=FOUNDERS {
             cluster.hosts.push(Host::new(kind, at).await);
