@@ -322,8 +322,11 @@ impl Node {
     fn receive_newer_start(&mut self, reply: &Reply) {
         match self.common.learn_newer_start(reply) {
             // The leader was added after this disk was copied, and members will not confirm it to an
-            // outdated start. So this node can follow it only with a new disk id.
-            NewerStartAction::Continue if self.claims.is_about_leader(reply) => {
+            // outdated start. So this node can follow it only with a new disk id. A copy from before
+            // the first record cannot even ask about a leader, and has nothing to lose.
+            NewerStartAction::Continue
+                if self.claims.is_about_leader(reply) || self.common.hard.record.is_none() =>
+            {
                 self.common.renew_disk();
             }
             NewerStartAction::Continue => {}
