@@ -49,6 +49,13 @@ fn a_wiped_pod_finds_its_cluster_at_the_greatest_distance() {
     assert!(report.violation.is_none(), "{report}");
 }
 
+/// V14: the application drops its scheduler just as the lease lapses, and a job still cleans up.
+#[test]
+fn a_job_that_outlasts_its_scheduler_counts_as_work() {
+    let report = stack::run(10_003_200_387, Detail::Hash);
+    assert!(report.violation.is_none(), "{report}");
+}
+
 /// E15: the leader's work is dropped one margin before its lease ends, and the leader then resigns.
 #[test]
 fn a_successor_begins_after_the_valid_until_of_a_lapsed_lease() {

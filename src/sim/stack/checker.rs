@@ -279,9 +279,10 @@ impl Snapshot<'_> {
     /// V14: no member reports work that does not run.
     fn check_reported_work(&self) {
         for process in self.processes.iter().flatten() {
-            let runs = self
-                .history
-                .with(|entries| entries.works.values().any(|work| work.at == process.at));
+            let runs = self.history.with(|entries| {
+                entries.attempts[process.at] > 0
+                    || entries.works.values().any(|work| work.at == process.at)
+            });
             let Some(elector) = process.elector().filter(|_| !runs) else { continue };
             let state = elector.work_state();
             if matches!(state, WorkState::Running | WorkState::Stopping | WorkState::Stalled)

@@ -30,6 +30,8 @@ pub(super) struct Entries {
     pub(super) calls: BTreeMap<u64, Call>,
     /// For each member, the number of user tasks that wait for leadership or hold it.
     pub(super) contenders: Vec<usize>,
+    /// For each member, its jobs and open requests. They may outlast the work that has begun them.
+    pub(super) attempts: Vec<usize>,
     /// For each member, whether its user has declared it unfit.
     pub(super) unfit: Vec<bool>,
     /// The members whose work has failed in their current process.
@@ -87,6 +89,7 @@ enum Kind {
     Work(u64),
     Call(u64),
     Contender(usize),
+    Attempt(usize),
 }
 
 impl History {
@@ -95,6 +98,7 @@ impl History {
             works: BTreeMap::new(),
             calls: BTreeMap::new(),
             contenders: vec![0; members],
+            attempts: vec![0; members],
             unfit: vec![false; members],
             has_failed: vec![false; members],
             leaderships: vec![Vec::new(); members],
@@ -314,6 +318,12 @@ impl History {
         true
     }
 
+    /// Records a job's attempt or an open request, until the result is dropped.
+    pub(super) fn attempt(&self, at: usize) -> Entry {
+        self.entries.lock().attempts[at] += 1;
+        Entry { history: self.clone(), what: Kind::Attempt(at) }
+    }
+
     /// Records that the member has admitted a request.
     pub(super) fn admit(&self, at: usize, fence: u64) {
         let now = self.executor.now();
@@ -412,6 +422,7 @@ impl Drop for Entry {
                 }
             }
             Kind::Contender(at) => entries.contenders[at] -= 1,
+            Kind::Attempt(at) => entries.attempts[at] -= 1,
         }
     }
 }

@@ -23,7 +23,7 @@ impl Engine {
             has_admission && !cluster.hosts[at].disk.is_outdated()
         };
         let unadmitted = |cluster: &Cluster| first_voter_unless(cluster, is_admitted);
-        self.cluster.run_until(limit, |cluster| unadmitted(cluster).is_none());
+        self.run_supervised(limit, self.running_backups(), |cluster| unadmitted(cluster).is_none());
 
         if let Some(at) = unadmitted(&self.cluster) {
             let text = format!("the disk of {} is still not admitted", self.cluster.name(at));
@@ -36,6 +36,7 @@ impl Engine {
         if !self.is_calm() || !self.is_fully_connected() {
             return;
         }
+        let backups = self.running_backups();
         let (has_leader, _) = self.await_leader(self.election_timeout * LEADER_WAIT_TIMEOUTS);
         if !has_leader {
             return;
@@ -45,11 +46,35 @@ impl Engine {
         let is_healed = |cluster: &Cluster| {
             committed_record(cluster).is_some() && first_voter_unless(cluster, can_vote).is_none()
         };
-        self.cluster.run_until(limit, is_healed);
+        self.run_supervised(limit, backups, is_healed);
 
         if let Some(at) = first_voter_unless(&self.cluster, can_vote) {
             let name = self.cluster.name(at);
             self.report("V17", format!("{name} cannot vote after {limit:?}: {}", self.roles()));
+        }
+    }
+
+    /// The hosts that run on a backup of their disk.
+    fn running_backups(&self) -> Vec<usize> {
+        let running = (0..self.cluster.len()).filter(|at| self.cluster.node(*at).is_some());
+        running.filter(|at| self.cluster.hosts[*at].disk.is_outdated()).collect()
+    }
+
+    /// Runs until `is_done`, for at most `limit`. One of the `backups` that stops as a duplicate is
+    /// started again, and gets that time anew: a late message of its original looks like a live twin.
+    fn run_supervised(
+        &mut self,
+        limit: Duration,
+        mut backups: Vec<usize>,
+        is_done: impl Fn(&Cluster) -> bool,
+    ) {
+        loop {
+            let stopped =
+                |cluster: &Cluster| backups.iter().position(|at| cluster.node(*at).is_none());
+            self.cluster.run_until(limit, |cluster| is_done(cluster) || stopped(cluster).is_some());
+
+            let Some(index) = stopped(&self.cluster) else { return };
+            self.cluster.start(backups.swap_remove(index));
         }
     }
 }

@@ -77,6 +77,7 @@ impl Server {
     /// The handler of the documentation, which relies on `lease_lost` alone.
     async fn answer_unless_lost(self, guard: RequestGuard) {
         let process = &self.process;
+        let _open = process.history.attempt(process.at);
         tokio::select! {
             biased;
             _ = guard.lease_lost() => {}
@@ -89,6 +90,7 @@ impl Server {
     /// A handler that relies on `valid_until` alone. Some of its calls last until that deadline.
     async fn call_with_deadline(self, guard: RequestGuard, number: u64) {
         let process = &self.process;
+        let _open = process.history.attempt(process.at);
         let holder = Holder { request: Some(number), ..process.holder(&guard) };
         let deadline = process.read_deadline(holder, &guard);
 
@@ -100,6 +102,7 @@ impl Server {
     /// Acts until it is asked to stop. Its clean-up then sometimes outlasts the drain limit.
     async fn run_other_job(self, lead: Leadership) -> Result<(), BoxError> {
         let process = &self.process;
+        let _runs = process.history.attempt(process.at);
         while process.act(&lead) {
             self.check_still_admits(&lead);
             let _ = lead.sleep(process.random_duration(1)).await;

@@ -264,6 +264,8 @@ stack! {
     a_drain_limit_that_is_ignored: DrainLimitIgnored, 300, ["E11"];
     an_end_of_work_that_is_not_told: WorkEndNotTold, 300, ["E12"];
     a_resignation_that_is_not_answered: ResignNotAnswered, 300, ["bounded"];
+    a_transfer_that_is_not_answered: TransferNotAnswered, 300, ["bounded"];
+    ended_work_that_is_reported: EndedWorkReported, 300, ["V14"];
     calls_that_are_never_forgotten: CallsNeverForgotten, 300, ["V1", "E12", "readiness"];
     a_listener_that_is_left_open: ListenerLeftOpen, 300, ["shutdown"];
     a_storage_that_is_not_awaited: StorageNotAwaited, 300, ["shutdown"];
