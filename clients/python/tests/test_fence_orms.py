@@ -3,10 +3,12 @@
 import asyncio
 import contextlib
 import runpy
+import select
 import sys
 import unittest
 from types import SimpleNamespace
 
+import psycopg
 import pytest
 from databases import Store, django_order, entered, leader, result, sqlalchemy_order, with_drivers
 from support import copy_blocks
@@ -315,7 +317,17 @@ def test_a_session_writes_repeatedly_inside_the_outer_transaction_of_a_test(requ
 
 
 @pytest.mark.parametrize("shared", [False, True])
-def test_a_pipeline_is_refused_after_the_tables_were_dropped(request, shared):
+@pytest.mark.parametrize("is_error_early", [False, True])
+def test_a_pipeline_is_refused_after_the_tables_were_dropped(
+    request, monkeypatch, shared, is_error_early
+):
+    execute = psycopg.RawCursor.execute
+
+    def execute_after_errors(cursor, *arguments, **options):
+        # In a pipeline, the server sends only an error before it is asked for the results.
+        select.select([cursor.connection], [], [], 0.2)
+        return execute(cursor, *arguments, **options)
+
     store = Store("psycopg", request)
     store.enter(leader(1))
 
@@ -324,6 +336,8 @@ def test_a_pipeline_is_refused_after_the_tables_were_dropped(request, shared):
             db.execute("INSERT INTO orders VALUES (1)")
 
         store.run("DROP TABLE raft_fence, raft_fence_group")
+        if is_error_early:
+            monkeypatch.setattr(psycopg.RawCursor, "execute", execute_after_errors)
         with (
             pytest.raises(fence.FenceRefused),
             fence.transaction(db, "orders", leader(1), shared=shared),

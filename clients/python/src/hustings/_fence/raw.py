@@ -2,7 +2,7 @@
 
 import contextlib
 import sys
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import AbstractAsyncContextManager
 from typing import Any
 
@@ -215,9 +215,7 @@ class Psycopg(_Postgres):
 
         # A pipeline takes one statement at a time, and sends them together.
         *earlier, last = statements.split(";")
-        for statement in earlier:
-            await result_of(self._cursor(self.db).execute(statement, prepare=False))
-        return await self.execute(last)
+        return int((await self._send(last, (), earlier)).rowcount)
 
     def lazy_transaction(self) -> AbstractAsyncContextManager[object]:
         if self.db.pgconn.pipeline_status:
@@ -231,13 +229,23 @@ class Psycopg(_Postgres):
     def reported_mark(self) -> str | None:
         return None if self.db.pgconn.pipeline_status else libpq.reported_mark(self.db)
 
-    async def _send(self, statement: str, parameters: tuple[object, ...]) -> Any:
-        cursor = self._cursor(self.db, row_factory=sys.modules["psycopg"].rows.tuple_row)
+    async def _send(
+        self, statement: str, parameters: tuple[object, ...], earlier: Sequence[str] = ()
+    ) -> Any:
+        psycopg = sys.modules["psycopg"]
+        cursor = self._cursor(self.db, row_factory=psycopg.rows.tuple_row)
         try:
             # Preparing takes a round trip, and the text changes with each token and resource.
+            for other in earlier:
+                await result_of(self._cursor(self.db).execute(other, prepare=False))
             await result_of(cursor.execute(statement, parameters, prepare=False))
-        finally:
-            await self._sync_pipeline()
+        except BaseException:
+            # An error may arrive while a pipeline still sends. It aborts the later statements.
+            with contextlib.suppress(psycopg.errors.PipelineAborted):
+                await self._sync_pipeline()
+            raise
+
+        await self._sync_pipeline()
         return cursor
 
     @contextlib.asynccontextmanager
