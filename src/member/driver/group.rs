@@ -46,6 +46,8 @@ pub(super) struct Steady {
     pub(super) until: Time,
     /// The first of the group's deadlines that no heartbeat moves.
     pub(super) policy_deadline: Time,
+    /// A bit for each policy that a heartbeat could give an input.
+    pub(super) heeding: u64,
     /// The core changes this without an event, as at the end of a quarantine.
     pub(super) willingness: Willingness,
     /// It also stretches its timing to the distance without one, which moves deadlines.

@@ -79,7 +79,7 @@ impl Policies {
 
         let mut now = group.io.clock.now();
         let mut inputs = 0;
-        while inputs < INPUTS_MAX && self.apply_first(group, now)? {
+        while inputs < INPUTS_MAX && self.apply_first(group, now, 0..self.0.len())? {
             now = group.io.clock.now();
             inputs += 1;
         }
@@ -97,9 +97,16 @@ impl Policies {
         Ok(now)
     }
 
-    /// Steps the core with the input of the first policy that has one. Returns whether any had.
-    fn apply_first(&mut self, group: &mut GroupMut<'_>, now: Time) -> Result<bool, HasLeft> {
-        for policy in &mut self.0 {
+    /// Steps the core with the input of the first of these policies that has one. Returns whether
+    /// any had.
+    fn apply_first(
+        &mut self,
+        group: &mut GroupMut<'_>,
+        now: Time,
+        indexes: impl Iterator<Item = usize>,
+    ) -> Result<bool, HasLeft> {
+        for index in indexes {
+            let policy = &mut self.0[index];
             if let Some(input) = policy.next_input(group, now) {
                 group.step(input)?;
                 policy.after_step(group, now);

@@ -76,6 +76,11 @@ impl Node {
         self.common.storage.has_failed()
     }
 
+    /// Whether a write is overdue.
+    pub(crate) fn has_stalled_write(&self) -> bool {
+        self.common.storage.stalled
+    }
+
     /// Whether the storage is being reset only to store a new disk id, and no write has failed.
     pub(crate) fn resets_intact_storage(&self) -> bool {
         self.common.storage.failure.as_ref().is_some_and(|reset| !reset.has_failed_write)

@@ -1,6 +1,7 @@
 //! Tells the core when to stop waiting for work that has outlasted its leadership.
 
 use super::policy::Policy;
+use crate::member::driver::group::Group;
 use crate::member::driver::step::GroupMut;
 use crate::raft::node::{Control, Input};
 use crate::raft::types::Time;
@@ -15,5 +16,9 @@ impl Policy for Abandonment {
             group.group.control(now, Control::AbandonWork);
         }
         None
+    }
+
+    fn heeds_heartbeats(&self, _: &Group) -> bool {
+        false
     }
 }

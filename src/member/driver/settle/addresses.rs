@@ -6,6 +6,7 @@
 //! would never learn it.
 
 use super::policy::Policy;
+use crate::member::driver::group::Group;
 use crate::member::driver::step::GroupMut;
 use crate::raft::node::Input;
 use crate::raft::types::{Term, Time};
@@ -30,5 +31,9 @@ impl Policy for MissedAddresses {
             group.probe(&leader);
         }
         None
+    }
+
+    fn heeds_heartbeats(&self, _: &Group) -> bool {
+        false
     }
 }

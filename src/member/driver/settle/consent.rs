@@ -2,6 +2,7 @@
 //! deadline is shared by all groups.
 
 use super::policy::Policy;
+use crate::member::driver::group::Group;
 use crate::member::driver::step::GroupMut;
 use crate::raft::node::Input;
 use crate::raft::types::Time;
@@ -12,5 +13,9 @@ impl Policy for Consent {
     fn next_input(&mut self, group: &mut GroupMut<'_>, now: Time) -> Option<Input> {
         group.update_consent(now);
         None
+    }
+
+    fn heeds_heartbeats(&self, _: &Group) -> bool {
+        false
     }
 }

@@ -19,4 +19,8 @@ impl Policy for Failback {
         let to = plans.maintenance.take_failback(now, node, peers, &work.run_gate)?;
         Some(group.hand_over(to, HandoverReason::Failback))
     }
+
+    fn heeds_heartbeats(&self, group: &Group) -> bool {
+        group.plans.maintenance.has_failback() && group.node.lease().is_some()
+    }
 }

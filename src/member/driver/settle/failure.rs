@@ -22,6 +22,10 @@ impl Policy for Forgetting {
     fn due_at(&self, group: &Group, _: Time) -> Time {
         group.work.lifecycle.expires_at()
     }
+
+    fn heeds_heartbeats(&self, _: &Group) -> bool {
+        false
+    }
 }
 
 /// Ends a leadership whose work has failed, once the successor is known.
@@ -50,6 +54,10 @@ impl Policy for AfterFailure {
             Time::NEVER
         }
     }
+
+    fn heeds_heartbeats(&self, group: &Group) -> bool {
+        group.work.has_unhandled_failure(&group.node)
+    }
 }
 
 /// Instead of waiting out its backoff, a leader yields to a member without a failure.
@@ -70,5 +78,9 @@ impl Policy for InsteadOfBackoff {
         }
         group.group.work.lifecycle.record_yield();
         Some(group.hand_over(to, HandoverReason::Failure))
+    }
+
+    fn heeds_heartbeats(&self, group: &Group) -> bool {
+        group.node.working().is_none() && group.node.lease().is_some()
     }
 }

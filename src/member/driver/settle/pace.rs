@@ -13,4 +13,8 @@ impl Policy for Pacing {
         let Group { node, plans, .. } = &mut *group.group;
         plans.pace.as_mut()?.change(now, node)
     }
+
+    fn heeds_heartbeats(&self, group: &Group) -> bool {
+        group.plans.pace.is_some() && group.node.lease().is_some()
+    }
 }

@@ -11,8 +11,8 @@ pub(super) trait Policy: Send {
     /// Returns the input that the core should get now, if any. It may change the group's state, but
     /// never steps the core.
     ///
-    /// It is asked after every event but a steady follower's heartbeat, so it should first rule out
-    /// the usual case cheaply. It is asked again after each step, and must not repeat an input.
+    /// It is asked after every event, so it should first rule out the usual case cheaply. It is asked
+    /// again after each step, and must not repeat an input.
     fn next_input(&mut self, group: &mut GroupMut<'_>, now: Time) -> Option<Input>;
 
     /// Runs right after the step with this policy's input, before any other policy.
@@ -22,5 +22,11 @@ pub(super) trait Policy: Send {
     /// group caches it, so a policy that moves it without an input sets `Group::steady` to `None`.
     fn due_at(&self, _group: &Group, _now: Time) -> Time {
         Time::NEVER
+    }
+
+    /// Whether a plain heartbeat or its reply could give it an input, in a group that stays as it is
+    /// now. If not, the short step skips it, which matters with many groups.
+    fn heeds_heartbeats(&self, _group: &Group) -> bool {
+        true
     }
 }

@@ -16,4 +16,8 @@ impl Policy for DeferredShutdown {
     fn due_at(&self, group: &Group, _: Time) -> Time {
         group.shutdown.deferred_until.unwrap_or(Time::NEVER)
     }
+
+    fn heeds_heartbeats(&self, _: &Group) -> bool {
+        false
+    }
 }

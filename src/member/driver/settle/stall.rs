@@ -40,4 +40,8 @@ impl Policy for Stall {
     fn after_step(&mut self, group: &mut GroupMut<'_>, _: Time) {
         group.group.work.limit_stall_drain();
     }
+
+    fn heeds_heartbeats(&self, group: &Group) -> bool {
+        group.node.uncommitted().is_some() || group.node.has_stalled_write()
+    }
 }

@@ -28,6 +28,10 @@ impl Policy for ProvisionalDrain {
     fn due_at(&self, group: &Group, _: Time) -> Time {
         group.plans.maintenance.drained_until.unwrap_or(Time::NEVER)
     }
+
+    fn heeds_heartbeats(&self, _: &Group) -> bool {
+        false
+    }
 }
 
 /// Hands over if there is a successor. Otherwise resigns if work is running, to end it.
@@ -64,6 +68,10 @@ impl Policy for FromStandby {
         } else {
             Time::NEVER
         }
+    }
+
+    fn heeds_heartbeats(&self, group: &Group) -> bool {
+        group.plans.maintenance.standby().is_some() && group.node.lease().is_some()
     }
 }
 

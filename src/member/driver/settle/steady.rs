@@ -2,7 +2,7 @@
 //!
 //! A *full step* (`process_output` in `step.rs`, and then `settle`) updates all that depends on the
 //! Raft core. The *short step* here updates only the lease, the peer table and the metrics, sends
-//! messages, and asks a leader's policies. It skips the public view of leader and term, the waiting
+//! messages, and asks a few policies. It skips the public view of leader and term, the waiting
 //! API calls, the state of the application's work, and the *diagnosis*, which derives the member's
 //! readiness and conditions.
 //!
@@ -70,12 +70,12 @@ impl Policies {
         };
         group.process_heartbeats(now);
 
-        // Even a steady leader asks its policies, because a plain reply can show that a successor
-        // is ready. If one has an input, its step ends the steady state.
+        // A plain reply can show a policy that a successor is ready. Its step ends the steady state.
         if group.needs_diagnosis(now) {
             group.group.steady = None;
-        } else if group.group.node.lease().is_some() {
-            self.apply_first(group, now)?;
+        } else if steady.heeding != 0 {
+            let heeding = (0..self.0.len()).filter(|index| steady.heeding & (1 << index) != 0);
+            self.apply_first(group, now, heeding)?;
         }
         if group.group.steady.is_none() {
             return self.settle(group).map(drop);
@@ -94,8 +94,11 @@ impl Policies {
             return None;
         }
 
+        let heeding =
+            self.0.iter().enumerate().filter(|(_, policy)| policy.heeds_heartbeats(group));
         let policy_deadline = self.deadline(group, now);
         Some(Steady {
+            heeding: heeding.map(|(index, _)| 1 << index).sum(),
             until: policy_deadline.min(group.monitors.diagnosis.jobs_due_at()),
             policy_deadline,
             willingness: group.node.willingness(),

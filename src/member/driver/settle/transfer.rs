@@ -23,4 +23,8 @@ impl Policy for RequestedTransfer {
         let requested = group.plans.maintenance.requested.as_ref();
         requested.map_or(Time::NEVER, |requested| requested.deadline)
     }
+
+    fn heeds_heartbeats(&self, _: &Group) -> bool {
+        false
+    }
 }

@@ -21,4 +21,8 @@ impl Policy for Willingness {
     fn due_at(&self, group: &Group, _: Time) -> Time {
         group.plans.willingness.due()
     }
+
+    fn heeds_heartbeats(&self, _: &Group) -> bool {
+        false
+    }
 }

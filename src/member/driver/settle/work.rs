@@ -36,4 +36,8 @@ impl Policy for WorkStart {
     fn due_at(&self, group: &Group, now: Time) -> Time {
         group.work.start_due(now, &group.node)
     }
+
+    fn heeds_heartbeats(&self, _: &Group) -> bool {
+        false
+    }
 }
