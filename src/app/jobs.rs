@@ -36,7 +36,7 @@ pub use crate::observe::status::JobOrder;
 pub use plan::JobError;
 #[cfg(feature = "service")]
 pub(in crate::app) use requests::require_job;
-pub use requests::{Admission, RequestGuard, Requests};
+pub use requests::{Admission, KeptMember, RequestGuard, Requests};
 
 use crate::host::error_text;
 use crate::member::elector::{BoxError, Elector, Leadership};

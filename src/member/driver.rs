@@ -76,6 +76,8 @@ pub(crate) use options::Options;
 pub use options::{DRAIN_LIMIT, HEARTBEATS_PER_TRACE};
 #[cfg(feature = "jobs")]
 pub(crate) use order_box::{OrderReply, OrderRequest};
+#[cfg(feature = "jobs")]
+pub(crate) use policy::advertisement::Redirect;
 pub(crate) use policy::applicants::Applicant;
 #[cfg(feature = "grpc")]
 pub(crate) use policy::bootstrap::Bootstrap;
@@ -127,6 +129,8 @@ pub(crate) struct Handle {
     group: usize,
     pub(crate) node: NodeId,
     pub(crate) view: watch::Receiver<View>,
+    #[cfg(feature = "jobs")]
+    pub(crate) redirect: watch::Receiver<Redirect>,
     pub(crate) events: Weak<monitor::view::EventSender>,
     pub(crate) proclaimed: watch::Receiver<Option<Bytes>>,
     #[cfg(all(feature = "jobs", feature = "telemetry"))]

@@ -12,6 +12,7 @@
 //! | `link`, `news` | the work's messages to its group, such as how a run ended |
 //! | `supervisor` | decides when the work starts, and what its end means; the driver owns it |
 //! | `run_gate` | delays a handover without a deadline until no scheduled run is active |
+//! | `stay` | keeps a stopping member as a follower while the application finishes its answers |
 //! | `restart` | whose turn it is to be restarted for stuck work |
 //! | `choices`, `loss_cause` | public types |
 //! | `lifecycle`, `backoff`, `short_terms` | the work's state, its failures and its next start |
@@ -47,6 +48,7 @@ pub(crate) mod run_gate;
 pub(crate) mod running;
 pub(crate) mod session;
 mod short_terms;
+pub(crate) mod stay;
 pub(crate) mod supervisor;
 pub(crate) mod takeover;
 pub(crate) mod watchdog;

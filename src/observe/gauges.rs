@@ -3,6 +3,8 @@
 
 mod jobs;
 pub(crate) mod peers;
+#[cfg_attr(not(all(feature = "jobs", feature = "telemetry")), allow(dead_code))]
+pub(crate) mod requests;
 #[cfg_attr(not(feature = "telemetry"), allow(dead_code, reason = "only metrics read it"))]
 mod work_probe;
 
@@ -53,6 +55,7 @@ pub struct Gauges {
     /// `None` for a node that runs without the driver.
     work: Option<Arc<dyn WorkProbe>>,
     peers: Peers,
+    wait_recorders: requests::WaitRecorders,
     conditions: Mutex<Option<watch::Receiver<Vec<Condition>>>>,
 }
 
@@ -141,6 +144,7 @@ impl Gauges {
             idle_since: AtomicU64::new(0),
             work: None,
             peers: Peers::default(),
+            wait_recorders: requests::WaitRecorders::default(),
             conditions: Mutex::default(),
         }
     }

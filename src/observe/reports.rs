@@ -240,8 +240,8 @@ reports! {
     /// a leader with a `Requests` begins or ceases to admit requests, or has another reason to admit
     /// none; not repeated while its health check flaps
     Requests = report("raft.requests.changed", "admission", AT_TERM) => {
-        /// `admitted`, or why the leader admits no requests: `starting`, `check_failing`,
-        /// `check_flapping`, `stopping`, `paused` or `ended`
+        /// `admitted`, or why the leader admits no requests: `starting`, `setting_up`,
+        /// `check_failing`, `check_flapping`, `stopping`, `paused` or `ended`
         state: String = "admission" "raft.requests.state" Plain;
         term: u64 = "work_term" "raft.term.work" Plain;
         /// the error of a health check that fails or flaps

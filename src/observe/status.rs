@@ -34,7 +34,7 @@ pub use jobs::{
     OwnJobStatus,
 };
 pub(crate) use order::{NotDone, Order};
-pub use requests::RequestsStatus;
+pub use requests::{OwnRequestsStatus, RequestsStatus};
 pub(crate) use withheld::Reader;
 
 pub use crate::observe::telemetry_status::TelemetryStatus;
@@ -218,6 +218,9 @@ pub struct WorkStatus {
     /// The jobs that this member declares, by name. Absent in JSON if empty.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub jobs: BTreeMap<String, OwnJobStatus>,
+    /// What this member has seen of its `Requests`. Absent in JSON if it has none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub requests: Option<OwnRequestsStatus>,
 }
 
 /// The state of the command that `hustings run --standby` keeps running on a member.

@@ -2,11 +2,13 @@
 
 use std::collections::HashMap;
 use std::fmt;
+use std::time::Duration;
 
 use opentelemetry::global;
 use opentelemetry::metrics::MeterProvider;
 
 use crate::host::sync::{Arc, Mutex, OnceLock};
+use crate::observe::gauges::requests::WaitRecorder;
 use crate::observe::gauges::{DriverGauges, Gauges};
 use crate::observe::observer::{InternalNotice, Notice, Observer};
 use crate::observe::reports::Report;
@@ -62,6 +64,8 @@ struct GroupMetrics {
     attached: bool,
     drops: Arc<Drops>,
     cached: Option<(Provider, Arc<Instruments>)>,
+    /// Handlers call this themselves: a burst of waits must not fill the observers' queue.
+    wait_recorder: Option<Arc<WaitRecorder>>,
 }
 
 impl Metrics {
@@ -214,7 +218,14 @@ pub(super) fn is_of_application(provider: &Provider) -> bool {
 
 impl GroupMetrics {
     fn new(drops: Arc<Drops>) -> GroupMetrics {
-        GroupMetrics { fold: Fold::default(), gauges: None, attached: false, drops, cached: None }
+        GroupMetrics {
+            fold: Fold::default(),
+            gauges: None,
+            attached: false,
+            drops,
+            cached: None,
+            wait_recorder: None,
+        }
     }
 
     /// Creates and updates gauges for a node that runs without this crate's driver.
@@ -253,6 +264,11 @@ impl GroupMetrics {
             conditions: Arc::default(),
             work_states: Arc::default(),
         });
+
+        let waits = instruments.request_wait.clone();
+        let attributes = observed::group_attributes(gauges.who());
+        let recorder = move |waited: Duration| waits.record(waited.as_secs_f64(), &attributes);
+        gauges.add_wait_recorder(self.wait_recorder.insert(Arc::new(recorder)));
 
         self.fold.init_counters(&instruments);
         if cardinality::has_room_for_zeros(gauges) {

@@ -24,6 +24,9 @@ use crate::member::work::session::{OwnedSession, Session};
 use crate::observe::job_table::{Outcome, Reason, WallTime};
 use crate::raft::types::{Time, TraceContext};
 
+/// The limit of a set-up for which the user has declared none. No member admits requests meanwhile.
+const SET_UP_LIMIT: Duration = Duration::from_secs(30);
+
 /// The permission to run one attempt. The leadership lasts until it is ended or dropped.
 #[derive(Debug)]
 #[non_exhaustive]
@@ -77,6 +80,8 @@ pub(super) struct Running {
     pub(super) span: AttemptSpan,
     session: Arc<Session>,
     limit: Option<Limit>,
+    /// The longest time without progress in the set-up, if it serves requests.
+    set_up_limit: Option<Duration>,
     /// When a continuous job that was asked to stop is cancelled.
     stop_by: Time,
     /// Why it was cancelled.
@@ -224,11 +229,16 @@ impl Running {
             owner: Some((owner, claim)),
         };
         let stage = Stage::Running { since: session.lease.now() };
+        let set_up_default = match lead.session.timeout {
+            Some((timeout, OnStall::HandOver)) => timeout,
+            _ => SET_UP_LIMIT,
+        };
         let running = Running {
             start,
             span: span.clone(),
             session,
             limit,
+            set_up_limit: serving.map(|it| it.set_up_limit.unwrap_or(set_up_default)),
             stop_by: Time::NEVER,
             cancellation: None,
             is_cancelled_by_order,
@@ -276,7 +286,7 @@ impl Running {
             (Stage::Running { .. }, Some(Limit::Silence(limit))) => {
                 self.stop_by.min(self.session.alive_at() + limit)
             }
-            (Stage::Running { .. }, None) => self.stop_by,
+            (Stage::Running { .. }, None) => self.stop_by.min(self.set_up_deadline()),
             (Stage::Cancelled { at }, _) => {
                 // A process that another run blocks cannot even learn of the cancellation.
                 let cancelled_at = at.max(self.session.may_block_until());
@@ -286,6 +296,13 @@ impl Running {
                 }
             }
             (Stage::Stuck { .. }, _) => Time::NEVER,
+        }
+    }
+
+    fn set_up_deadline(&self) -> Time {
+        match (self.session.set_up_alive_at(), self.set_up_limit) {
+            (Some(alive_at), Some(limit)) => alive_at + limit,
+            _ => Time::NEVER,
         }
     }
 
@@ -435,15 +452,19 @@ impl Running {
     }
 
     pub(super) fn timeout_failure(&self) -> WorkFailure {
-        let limit = if self.cancellation == Some(Reason::TimedOut) { self.limit } else { None };
-        let cause = match limit {
-            Some(Limit::Duration(limit)) => {
+        let cause = match (self.limit, self.set_up_limit) {
+            _ if self.cancellation != Some(Reason::TimedOut) => "it was cancelled".to_owned(),
+            (Some(Limit::Duration(limit)), _) => {
                 format!("it ran longer than {}", format_duration(limit))
             }
-            Some(Limit::Silence(limit)) => {
+            (Some(Limit::Silence(limit)), _) => {
                 format!("it showed no progress for {}", format_duration(limit))
             }
-            None => "it was cancelled".to_owned(),
+            (None, Some(limit)) => format!(
+                "its set-up showed no progress for {} (if it needs longer, give the job a timeout)",
+                format_duration(limit)
+            ),
+            (None, None) => "it was cancelled".to_owned(),
         };
         let stuck = if self.stuck_since().is_some() { ", and cannot be stopped" } else { "" };
         match self.session.fences.likeliest_blockers() {

@@ -1,7 +1,12 @@
-//! Runs the health check of a `Requests` on a member, and derives the member's fitness from it.
+//! Runs the health check of a `Requests` on a member. `health/judge.rs` judges its results.
 //!
-//! The check is the application's code, and may block its thread. So one task only calls it, and a
+//! Each check first waits until the application's runtime runs a task, since no handler can answer
+//! otherwise. That is the whole check of `Requests::new`.
+//!
+//! The rest is the application's code, and may block its thread. So one task only calls it, and a
 //! thread without a runtime times the calls and judges their results.
+
+mod judge;
 
 use std::future::{pending, poll_fn};
 use std::pin::pin;
@@ -9,101 +14,97 @@ use std::task::Poll;
 use std::time::Duration;
 
 use tokio::sync::{mpsc, oneshot, watch};
+use tokio_util::sync::CancellationToken;
 use tracing::instrument::WithSubscriber;
 
-use super::runtime::is_runtime_gone;
-use super::short_error;
+use self::judge::Judge;
+use super::runtime::{EmptyTask, is_runtime_gone};
 use crate::host::clock::{Clock, spawn_isolated};
-use crate::host::error_text::one_line;
 use crate::host::panics::{catch_panic, panic_message};
-use crate::member::driver::{Command, Handle};
+use crate::member::driver::Handle;
+use crate::member::elector::request_gate::check::{CheckSlot, Health};
 use crate::member::elector::{BoxError, Elector, WorkFailure};
 use crate::member::work::watchdog;
-use crate::raft::event::Role;
 use crate::raft::types::Time;
 
 const INTERVAL: Duration = Duration::from_secs(1);
 /// Shorter, because no request is admitted until a check passes.
 const RETRY_INTERVAL: Duration = Duration::from_millis(250);
-/// Two calls that hang, after an `INTERVAL`, leave a leader 2 s to hand over within 10 s.
+/// A call that hangs, with an `INTERVAL` before it and one for its retry, leaves a leader 1.5 s to
+/// hand over within 7 s.
 const TIMEOUT: Duration = Duration::from_millis(3500);
-/// A leader is unfit once its `Judge::failed_for` reaches this, and a follower is fit again once its
-/// checks have passed for this long. This exceeds `INTERVAL`, by which the members may differ in
-/// noticing an outage of all, or its end. So such an outage moves no leadership.
-const SETTLING_TIME: Duration = Duration::from_secs(2);
 
-type Reply = oneshot::Sender<Result<(), WorkFailure>>;
-
-#[derive(Debug, Clone, PartialEq)]
-pub(super) enum Health {
-    /// The first check has not ended.
-    Unknown,
-    Passing,
-    Failing {
-        /// The first error, and a later one once `is_lasting`. So this changes at most twice.
-        error: String,
-        /// The checks have failed for `SETTLING_TIME`, perhaps with short recoveries.
-        is_lasting: bool,
-        /// The check with that error has timed out.
-        hangs: bool,
-    },
-}
-
-/// The latest verdict of a check. The check ends when all clones are dropped.
+/// The latest verdict of a member's check. The check ends when all of these are dropped.
 #[derive(Debug, Clone)]
 pub(super) struct HealthWatch(watch::Receiver<Health>);
 
-/// Turns the results of a check into a member's health and fitness.
-struct Judge {
-    handle: Handle,
-    health: watch::Sender<Health>,
-    /// When the checks last began to pass or to fail.
-    since: Time,
-    judged_at: Time,
-    /// How long the checks have failed, less half the time for which they have passed since. So a
-    /// check that fails more than a third of the time adds up to `SETTLING_TIME`, which is the cap.
-    failed_for: Duration,
-    /// `failed_for` has added up over several failures, so one check that passes proves nothing.
-    is_flapping: bool,
-    is_unfit: bool,
+/// The order for one check.
+struct Call {
+    runtime_runs: oneshot::Sender<()>,
+    reply: oneshot::Sender<Result<(), WorkFailure>>,
 }
 
-/// Starts to call `check` on this member.
-pub(super) fn watch<F, Fut>(elector: &Elector, check: F) -> HealthWatch
+/// The end of one check.
+struct Outcome {
+    result: Result<(), WorkFailure>,
+    /// It has timed out.
+    hangs: bool,
+}
+
+/// Returns the member's verdicts. Unless a check runs, this starts one of the current runtime alone.
+pub(super) fn watch(elector: &Elector) -> HealthWatch {
+    let mut slot = elector.request_gate().check.lock();
+    let verdicts = slot.subscribe();
+    if !slot.is_running() && tokio::runtime::Handle::try_current().is_ok() {
+        start(elector, &mut slot, || async { Ok(()) });
+    }
+    HealthWatch(verdicts)
+}
+
+/// Starts to call `check` on this member, unless the application has given it another.
+pub(super) fn watch_check<F, Fut>(elector: &Elector, check: F) -> HealthWatch
+where
+    F: FnMut() -> Fut + Send + 'static,
+    Fut: Future<Output = Result<(), BoxError>> + Send + 'static,
+{
+    let mut slot = elector.request_gate().check.lock();
+    let verdicts = slot.subscribe();
+    slot.given += 1;
+    if slot.given == 1 {
+        slot.health.send_replace(Health::Unknown);
+        start(elector, &mut slot, check);
+    }
+    HealthWatch(verdicts)
+}
+
+fn start<F, Fut>(elector: &Elector, slot: &mut CheckSlot, check: F)
 where
     F: FnMut() -> Fut + Send + 'static,
     Fut: Future<Output = Result<(), BoxError>> + Send + 'static,
 {
     let (handle, clock) = elector.driver();
-    let (health, verdicts) = watch::channel(Health::Unknown);
     let (calls, called) = mpsc::channel(1);
-    let judge = Judge {
-        handle: handle.clone(),
-        health,
-        since: clock.now(),
-        judged_at: clock.now(),
-        failed_for: Duration::ZERO,
-        is_flapping: false,
-        is_unfit: false,
-    };
 
-    let caller = call(check, called, handle.clone()).with_current_subscriber();
+    let caller = call(check, called, handle.clone(), clock.clone()).with_current_subscriber();
     if !handle.running_work.is_service() {
         clock.spawn(caller);
     } else if let Err(error) = spawn_isolated("hustings-check", caller) {
         log_missing_thread(&error);
     }
-    if let Err(error) = clock.thread("hustings-health", supervise(judge, calls, clock.clone())) {
+
+    let supervisor = Supervisor {
+        handle: handle.clone(),
+        health: slot.health.clone(),
+        replaced: slot.replace(),
+        calls,
+        clock: clock.clone(),
+    };
+    if let Err(error) = clock.thread("hustings-health", supervisor.run()) {
         log_missing_thread(&error);
     }
-    HealthWatch(verdicts)
 }
 
 impl HealthWatch {
-    pub(super) fn without_check() -> HealthWatch {
-        HealthWatch(watch::channel(Health::Passing).1)
-    }
-
     pub(super) fn current(&mut self) -> Health {
         self.0.borrow_and_update().clone()
     }
@@ -121,16 +122,25 @@ impl HealthWatch {
     }
 }
 
-/// Calls the check for each request, and drops the call if nobody waits for its result any more.
-async fn call<F, Fut>(mut check: F, mut calls: mpsc::Receiver<Reply>, handle: Handle)
+/// Calls the check for each order, and drops the call if nobody waits for its result any more.
+async fn call<F, Fut>(mut check: F, mut calls: mpsc::Receiver<Call>, handle: Handle, clock: Clock)
 where
     F: FnMut() -> Fut,
     Fut: Future<Output = Result<(), BoxError>>,
 {
     let work = &handle.running_work;
-    while let Some(mut reply) = calls.recv().await {
+    while let Some(Call { runtime_runs, mut reply }) = calls.recv().await {
+        let checking = async {
+            // Without a `Service`, this is itself a task of that runtime.
+            if work.is_service() {
+                await_runtime(&clock).await;
+            }
+            let _ = runtime_runs.send(());
+            check().await
+        };
+
         // The thread of a `Service` outlives the runtime, whose timers and sockets then panic.
-        let mut checking = pin!(catch_panic(async { check().await }));
+        let mut checking = pin!(catch_panic(checking));
         let checking = poll_fn(|context| match work.is_service_stopping() && is_runtime_gone() {
             true => Poll::Pending,
             false => checking.as_mut().poll(context),
@@ -148,120 +158,80 @@ where
     }
 }
 
-/// Has the check called at its interval, until the member stops or nobody reads the verdicts.
-async fn supervise(mut judge: Judge, calls: mpsc::Sender<Reply>, clock: Clock) {
-    let (ended, health) = (judge.handle.ended.clone(), judge.health.clone());
-    let checks = async {
+/// Waits for a sign that the current runtime runs tasks.
+async fn await_runtime(clock: &Clock) {
+    let mut task = EmptyTask::spawn(&tokio::runtime::Handle::current());
+    while !task.sees_progress_before(watchdog::until(clock.now() + RETRY_INTERVAL, clock)).await {}
+}
+
+/// Orders the checks, and times them.
+struct Supervisor {
+    handle: Handle,
+    health: watch::Sender<Health>,
+    replaced: CancellationToken,
+    calls: mpsc::Sender<Call>,
+    clock: Clock,
+}
+
+impl Supervisor {
+    /// Runs until the member stops, nobody reads the verdicts, or another check replaces this one.
+    async fn run(self) {
+        let mut judge = Judge::new(self.handle.clone(), self.health.clone(), self.clock.now());
+        tokio::select! {
+            biased;
+            () = self.handle.ended.cancelled() => {}
+            () = self.replaced.cancelled() => {}
+            () = self.health.closed() => {}
+            () = self.keep_checking(&mut judge) => {}
+        }
+        judge.withdraw();
+    }
+
+    async fn keep_checking(&self, judge: &mut Judge) {
+        let mut last_pass_took = Duration::ZERO;
         loop {
-            let began = clock.now();
-            let result = ask(&calls, began + TIMEOUT, &clock).await;
-            let interval = if matches!(result, Some(Ok(()))) { INTERVAL } else { RETRY_INTERVAL };
-            judge.record(result, clock.now());
-            watchdog::until(began + interval, &clock).await;
-        }
-    };
+            // After one hang, the next call needs to take only clearly longer than a healthy one.
+            let limit = match judge.suspects_hang() {
+                true => (last_pass_took * 2).clamp(INTERVAL, TIMEOUT),
+                false => TIMEOUT,
+            };
+            let began = self.clock.now();
+            let outcome = self.ask(began + limit).await;
 
-    tokio::select! {
-        biased;
-        () = ended.cancelled() => {}
-        () = health.closed() => {}
-        () = checks => {}
-    }
-    judge.set_unfit(None);
-}
-
-/// Returns the check's result, or `None` if it hangs.
-async fn ask(
-    calls: &mpsc::Sender<Reply>,
-    deadline: Time,
-    clock: &Clock,
-) -> Option<Result<(), WorkFailure>> {
-    // While an earlier call blocks its thread, the queue is full, and this drops the reply.
-    let (reply, result) = oneshot::channel();
-    let _ = calls.try_send(reply);
-
-    tokio::select! {
-        biased;
-        result = result => result.ok(),
-        () = watchdog::until(deadline, clock) => None,
-    }
-}
-
-impl Judge {
-    fn record(&mut self, result: Option<Result<(), WorkFailure>>, now: Time) {
-        let hangs = result.is_none();
-        let result = result.unwrap_or_else(|| {
-            Err(WorkFailure::of_error(format!("it has not ended within {TIMEOUT:?}")))
-        });
-
-        let before = self.health.borrow().clone();
-        let was_failing = matches!(before, Health::Failing { .. });
-        if was_failing != result.is_err() {
-            self.since = now;
-            self.log(result.as_ref().err());
-        }
-
-        let has_settled = self.update_times(was_failing, result.is_err(), now);
-        let health = match (result, &before) {
-            (Ok(()), _) => Health::Passing,
-            (Err(_), Health::Failing { is_lasting, .. }) if *is_lasting == has_settled => {
-                before.clone()
+            let now = self.clock.now();
+            let has_passed = outcome.result.is_ok();
+            if has_passed {
+                last_pass_took = now.since(began);
             }
-            (Err(error), _) => {
-                let error = short_error(&error.to_string());
-                Health::Failing { error, is_lasting: has_settled, hangs }
+            judge.record(outcome, now);
+
+            let interval = if has_passed { INTERVAL } else { RETRY_INTERVAL };
+            watchdog::until(began + interval, &self.clock).await;
+        }
+    }
+
+    async fn ask(&self, deadline: Time) -> Outcome {
+        let (reply, result) = oneshot::channel();
+        let (runtime_runs, mut has_runtime_run) = oneshot::channel();
+        // While an earlier call blocks its thread, the queue is full, and this drops the order.
+        let is_queued = self.calls.try_send(Call { runtime_runs, reply }).is_ok();
+
+        tokio::select! {
+            biased;
+            Ok(result) = result => return Outcome { result, hangs: false },
+            () = watchdog::until(deadline, &self.clock) => {}
+        }
+
+        // An order that is still in the queue may wait for an earlier call, or for the runtime.
+        let is_taken = is_queued && self.calls.capacity() > 0;
+        let error = match has_runtime_run.try_recv() {
+            Ok(()) => format!("it has not ended within {TIMEOUT:?}"),
+            Err(_) if is_taken => "the tokio runtime runs no task, as in a deadlock".to_owned(),
+            Err(_) => {
+                "it cannot begin: an earlier check, or the tokio runtime, is blocked".to_owned()
             }
         };
-
-        // A handover has its price, so a leader gets the benefit of the doubt, and a follower none.
-        let leads = self.handle.view.borrow().role == Role::Leader;
-        match &health {
-            Health::Failing { error, .. } if has_settled || !leads => self.set_unfit(Some(error)),
-            Health::Passing if has_settled || (leads && !self.is_flapping) => self.set_unfit(None),
-            _ => {}
-        }
-
-        if health != before {
-            self.health.send_replace(health);
-        }
-    }
-
-    /// Returns whether the checks have now failed, or else passed, for `SETTLING_TIME`.
-    fn update_times(&mut self, was_failing: bool, is_failing: bool, now: Time) -> bool {
-        let elapsed = now.since(std::mem::replace(&mut self.judged_at, now));
-        self.failed_for = match was_failing {
-            true => (self.failed_for + elapsed).min(SETTLING_TIME),
-            false => self.failed_for.saturating_sub(elapsed / 2),
-        };
-
-        let is_steady = now.since(self.since) >= SETTLING_TIME;
-        let has_settled = if is_failing { self.failed_for >= SETTLING_TIME } else { is_steady };
-        if has_settled {
-            self.is_flapping = !is_steady;
-        }
-        has_settled
-    }
-
-    fn set_unfit(&mut self, error: Option<&str>) {
-        if std::mem::replace(&mut self.is_unfit, error.is_some()) != self.is_unfit {
-            let why = error.map(|error| short_error(&format!("its health check fails: {error}")));
-            self.handle.send(Command::SetCheckFailure(why));
-        }
-    }
-
-    fn log(&self, failure: Option<&WorkFailure>) {
-        let who = self.handle.gauges.who().clone();
-        let error = failure.map(|failure| one_line(&failure.to_string()).to_string());
-        crate::host::logging::defer(move || match error {
-            Some(error) => tracing::warn!(
-                target: "hustings::jobs", group = %who.group, node = %who.node,
-                "the health check fails, so this member admits no requests: {error}"
-            ),
-            None => tracing::info!(
-                target: "hustings::jobs", group = %who.group, node = %who.node,
-                "the health check passes again"
-            ),
-        });
+        Outcome { result: Err(WorkFailure::of_error(error)), hangs: true }
     }
 }
 

@@ -1,10 +1,12 @@
 //! Validates the declarations of jobs, for Rust, `hustings run` and the socket's clients alike.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use super::health::HealthWatch;
 use super::schedule::{Schedule, TEXT_LEN_MAX};
 use crate::host::secrets::without_passwords;
+use crate::member::elector::request_gate::RequestGate;
 use crate::observe::job_table::WallTime;
 
 const JOBS_MAX: usize = 128;
@@ -33,6 +35,8 @@ pub struct Plan {
     pub(super) cleanup: Duration,
     /// The results of the health check, if a job serves requests.
     pub(super) health: Option<HealthWatch>,
+    /// The gate that such a job opens.
+    pub(super) gate: Option<Arc<RequestGate>>,
 }
 
 #[derive(Debug, Clone)]
@@ -55,6 +59,8 @@ pub(super) struct Serving {
     pub(super) has_check: bool,
     /// The time that open requests get once the job is asked to stop.
     pub(super) finish_limit: Duration,
+    /// The job's timeout, which applies only to its set-up.
+    pub(super) set_up_limit: Option<Duration>,
 }
 
 impl Plan {

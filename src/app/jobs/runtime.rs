@@ -3,12 +3,15 @@
 //! That work has a thread of its own, and so outlives the runtime. It would see its tasks cancelled
 //! and its channels closed, and could take that for the end of its input, or panic.
 
+mod empty_task;
+
 use std::future::{pending, poll_fn};
 use std::pin::pin;
 use std::task::Poll;
 
 use tokio::runtime::Handle;
 
+pub(in crate::app) use self::empty_task::EmptyTask;
 use crate::member::elector::Leadership;
 
 /// Polls `work` until the runtime shuts down. After that, it is polled only to tell it of a request

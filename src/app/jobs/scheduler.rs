@@ -60,6 +60,7 @@ struct Scheduler<'a> {
     waits: Vec<waits::Tracked>,
     has_seen_handover: bool,
     health: Option<HealthWatch>,
+    gate_changes: Option<watch::Receiver<()>>,
     /// Whether the socket's client is blocked, so that it could not begin a run.
     is_blocked: watch::Receiver<bool>,
     /// The reason to move leadership, once that is decided.
@@ -123,6 +124,7 @@ pub async fn schedule(
             () = lead.session.lease.cut_off.cancelled(), if !was_cut_off => {}
             () = lead.handle.orders.arrival() => {}
             () = requests::health_changed(&mut scheduler.health) => {}
+            () = requests::gate_changed(&mut scheduler.gate_changes) => {}
             Ok(()) = scheduler.is_blocked.changed() => {}
             () = watchdog::until(wake_at, lead.session.lease.clock()) => {}
         }
@@ -187,6 +189,7 @@ impl<'a> Scheduler<'a> {
             waits: vec![waits::Tracked::default(); plan.jobs.len()],
             has_seen_handover: false,
             health: plan.health.clone(),
+            gate_changes: plan.gate.as_ref().map(|gate| gate.changes()),
             is_blocked: session.watch_blocked(),
             failure: None,
         })

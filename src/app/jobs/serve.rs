@@ -4,8 +4,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::health::{Health, HealthWatch};
-use super::log;
+use super::health::HealthWatch;
+use super::{WorkFuture, log};
+use crate::member::elector::request_gate::check::Health;
 use crate::member::elector::request_gate::{Pass, RequestGate};
 use crate::member::elector::{BoxError, Elector, GiveUp, Leadership, LossCause};
 use crate::member::work::session::requests::RequestsState;
@@ -13,6 +14,13 @@ use crate::member::work::watchdog;
 
 /// With `StartWhen::Elected`, the job checks this often whether the lease is exclusive yet.
 const EXCLUSIVE_CHECK_INTERVAL: Duration = Duration::from_millis(10);
+
+pub(super) type SetUp = Arc<dyn Fn(Leadership) -> WorkFuture + Send + Sync>;
+
+/// A set-up's error. It stays the source, so that a `GiveUp` or a fence's refusal is still found.
+#[derive(Debug, thiserror::Error)]
+#[error("its set-up failed")]
+struct SetUpFailed(#[source] BoxError);
 
 /// Closes the gate when the attempt ends, also if the scheduler drops it.
 struct Server<'a> {
@@ -28,6 +36,7 @@ pub(super) async fn run(
     lead: Leadership,
     elector: Elector,
     health: HealthWatch,
+    set_up: Option<SetUp>,
 ) -> Result<(), BoxError> {
     if !lead.session.is_of(&elector.driver().0.link) {
         let cause = "job \"requests\" was made for another elector: make a `Requests` for each";
@@ -40,7 +49,7 @@ pub(super) async fn run(
     tokio::select! {
         biased;
         _ = lead.lost() => {}
-        () = server.follow(health) => {}
+        error = server.follow(health, set_up) => return Err(error.into()),
     }
 
     server.pass = None;
@@ -74,15 +83,24 @@ impl<'a> Server<'a> {
         Server { lead, gate, pass: Some(pass), state: RequestsState::Starting }
     }
 
-    /// Opens and closes the gate as the health check says. Never returns.
-    async fn follow(&mut self, mut health: HealthWatch) {
+    /// Opens and closes the gate as the health check says. Returns only if the set-up fails.
+    async fn follow(&mut self, mut health: HealthWatch, mut set_up: Option<SetUp>) -> SetUpFailed {
         let clock = self.lead.session.lease.clock();
         while !self.lead.is_exclusive() {
             watchdog::until(clock.now() + EXCLUSIVE_CHECK_INTERVAL, clock).await;
         }
 
         loop {
+            // While the check fails, the set-up would fail too, and on every member in turn.
+            if let Some(set_up) = set_up.take_if(|_| health.latest() == Health::Passing) {
+                self.set(RequestsState::SettingUp);
+                if let Err(error) = set_up(self.lead.clone()).await {
+                    return SetUpFailed(error);
+                }
+            }
+
             self.set(match health.current() {
+                Health::Passing if set_up.is_some() => continue,
                 Health::Unknown => RequestsState::Starting,
                 Health::Passing => RequestsState::Admitted,
                 Health::Failing { error, .. } => RequestsState::CheckFailing(error),
@@ -93,12 +111,13 @@ impl<'a> Server<'a> {
 
     fn set(&mut self, state: RequestsState) {
         let is_open = state == RequestsState::Admitted;
-        self.gate.set(self.pass.clone().filter(|_| is_open));
-
         if state != self.state {
             self.lead.session.report_requests(&state);
             self.state = state;
         }
+
+        // Last, because this wakes the scheduler, which reads the state.
+        self.gate.set(self.pass.clone().filter(|_| is_open));
     }
 }
 

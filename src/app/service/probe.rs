@@ -1,20 +1,19 @@
 //! Finds out whether the application's tokio runtime still runs tasks, by giving it an empty one.
 //!
-//! That task may wait behind a long backlog. So any other sign that tasks run counts as well.
-//!
 //! A long computation looks like a deadlock. So a *blocked* runtime is only reported, and it has
 //! *failed* once the limits that the user has set for the work have passed too.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use tokio::runtime::{Handle, RuntimeFlavor, RuntimeMetrics};
+use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::task::JoinHandle;
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 use tracing::instrument::WithSubscriber;
 
 use super::monitor::{self, Monitored};
 use super::signals;
+use crate::app::jobs::runtime::EmptyTask;
 use crate::host::logging;
 use crate::member::elector::Elector;
 use crate::member::work::news::RuntimeState;
@@ -32,21 +31,6 @@ const STEPS_UNTIL_BLOCKED: u32 = 30;
 /// service, and may block for good reasons, as for a final save. A runtime with worker threads is
 /// probed until the member has stopped: `main` may have returned, and wait for them for ever.
 pub(super) struct Probe(Option<JoinHandle<()>>);
-
-/// An empty task, and the runtime's counters at the last step.
-struct Sent {
-    task: JoinHandle<()>,
-    metrics: RuntimeMetrics,
-    counters: Counters,
-}
-
-#[derive(Clone, Copy)]
-struct Counters {
-    alive: usize,
-    queued: usize,
-    /// The workers add to it only between two tasks.
-    busy: Duration,
-}
 
 /// Reports a blocked runtime until it is dropped.
 struct Blocked<'a> {
@@ -72,10 +56,10 @@ async fn keep_probing(member: Monitored, runtime: Handle) {
     let mut ran_at = elector.now();
 
     loop {
-        let mut probe = Sent::to(&runtime);
-        while !probe.task.is_finished() {
+        let mut probe = EmptyTask::spawn(&runtime);
+        while !probe.has_run() {
             let silent_since = elector.now();
-            if !probe.sees_progress_within(STEPS_UNTIL_BLOCKED).await {
+            if !sees_progress_within(&mut probe, STEPS_UNTIL_BLOCKED).await {
                 let blocked = Blocked::report(&elector, ran_at, silent_since);
                 let received = async {
                     match signal {
@@ -84,7 +68,7 @@ async fn keep_probing(member: Monitored, runtime: Handle) {
                     }
                 };
                 tokio::select! {
-                    _ = probe.sees_progress_within(u32::MAX) => {}
+                    _ = sees_progress_within(&mut probe, u32::MAX) => {}
                     () = async { blocked.report_failure().await; exit_after(received).await } => {}
                 }
             }
@@ -101,39 +85,13 @@ async fn keep_probing(member: Monitored, runtime: Handle) {
     }
 }
 
-impl Sent {
-    fn to(runtime: &Handle) -> Sent {
-        let task = runtime.spawn(async {});
-        let metrics = runtime.metrics();
-        Sent { task, counters: Counters::read(&metrics), metrics }
-    }
-
-    async fn sees_progress_within(&mut self, steps: u32) -> bool {
-        for _ in 0..steps {
-            if timeout(STEP, &mut self.task).await.is_ok() {
-                return true;
-            }
-
-            // Other threads can add tasks to a blocked runtime, so only a decrease counts.
-            let now = Counters::read(&self.metrics);
-            let before = std::mem::replace(&mut self.counters, now);
-            if now.alive < before.alive || now.queued < before.queued || now.busy > before.busy {
-                return true;
-            }
-        }
-        false
-    }
-}
-
-impl Counters {
-    fn read(metrics: &RuntimeMetrics) -> Counters {
-        let workers = 0..metrics.num_workers();
-        Counters {
-            alive: metrics.num_alive_tasks(),
-            queued: metrics.global_queue_depth(),
-            busy: workers.map(|worker| metrics.worker_total_busy_duration(worker)).sum(),
+async fn sees_progress_within(probe: &mut EmptyTask, steps: u32) -> bool {
+    for _ in 0..steps {
+        if probe.sees_progress_before(sleep(STEP)).await {
+            return true;
         }
     }
+    false
 }
 
 /// Ends the process after a signal, once its members have stopped.

@@ -242,7 +242,7 @@ impl Group {
     /// Why this leader runs no work and will start none, if that is so.
     pub(super) fn idle_reason(&self) -> Option<NoWork> {
         let established = self.node.lease().is_some_and(|lease| lease.committed_at != Time::NEVER);
-        if !established || self.shutdown.has_begun || self.work.is_running() {
+        if !established || self.shutdown.was_ordered() || self.work.is_running() {
             return None;
         }
 

@@ -19,6 +19,7 @@ mod policy;
 mod shutdown;
 mod stall;
 mod standby;
+mod stay;
 mod steady;
 mod transfer;
 mod willingness;
@@ -54,6 +55,7 @@ impl Policies {
             Box::new(failure::AfterFailure),
             Box::new(stall::Stall),
             Box::new(standby::FromStandby),
+            Box::new(stay::Stay),
             Box::new(failure::InsteadOfBackoff),
             Box::new(failback::Failback),
             Box::new(shutdown::DeferredShutdown),

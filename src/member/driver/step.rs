@@ -9,6 +9,7 @@ mod handover;
 mod membership;
 mod probes;
 mod record;
+mod shutdown;
 mod stuck;
 mod transfer;
 mod work;

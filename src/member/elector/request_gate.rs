@@ -3,13 +3,17 @@
 //! The job of a `Requests` opens the gate with a `Pass`. Each admitted request holds a reference to
 //! that pass, so the pass is dropped once the gate is closed and the last request has ended.
 
-use std::sync::atomic::{AtomicBool, Ordering};
+pub(crate) mod check;
 
-use tokio::sync::oneshot;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
+use tokio::sync::{oneshot, watch};
+
+use self::check::CheckSlot;
 use super::{Elector, Leadership};
-use crate::host::sync::{Arc, PoisonError, RwLock};
+use crate::host::sync::{Arc, Mutex, PoisonError, RwLock};
 use crate::member::driver::Handle;
+use crate::observe::gauges::requests::RequestCounts;
 
 #[derive(Debug, Default)]
 pub(crate) struct RequestGate {
@@ -17,11 +21,17 @@ pub(crate) struct RequestGate {
     pass: RwLock<Option<Arc<Pass>>>,
     /// A list of jobs has the job that opens the gate.
     has_job: AtomicBool,
+    /// The number of set-ups that the application has given to this member's `Requests`.
+    pub(crate) set_ups: AtomicUsize,
+    pub(crate) check: Mutex<CheckSlot>,
+    /// Sent to at each change of the job's state.
+    changes: watch::Sender<()>,
 }
 
 #[derive(Debug)]
 pub(crate) struct Pass {
     pub(crate) lead: Leadership,
+    pub(crate) counts: Arc<RequestCounts>,
     _in_use: oneshot::Sender<()>,
 }
 
@@ -35,6 +45,15 @@ impl RequestGate {
     /// Opens the gate, or closes it with `None`.
     pub(crate) fn set(&self, pass: Option<Arc<Pass>>) {
         *self.pass.write().unwrap_or_else(PoisonError::into_inner) = pass;
+        self.changes.send_replace(());
+    }
+
+    pub(crate) fn is_open(&self) -> bool {
+        self.pass.read().unwrap_or_else(PoisonError::into_inner).is_some()
+    }
+
+    pub(crate) fn changes(&self) -> watch::Receiver<()> {
+        self.changes.subscribe()
     }
 
     pub(crate) fn record_job(&self) {
@@ -50,7 +69,8 @@ impl Pass {
     /// Returns a pass, and a receiver that completes when the pass is dropped.
     pub(crate) fn new(lead: Leadership) -> (Arc<Pass>, oneshot::Receiver<()>) {
         let (in_use, dropped) = oneshot::channel();
-        (Arc::new(Pass { lead, _in_use: in_use }), dropped)
+        let counts = lead.session.link.running_work.declare_requests().clone();
+        (Arc::new(Pass { lead, counts, _in_use: in_use }), dropped)
     }
 }
 

@@ -10,12 +10,13 @@ use crate::member::work::link::Message;
 use crate::member::work::running::{FailedRun, RunningWork};
 use crate::observe::conditions::Condition;
 use crate::observe::gauges::JobSummary;
+use crate::observe::gauges::WorkProbe;
 use crate::observe::job_table::WallTime;
 use crate::observe::observer::explain::ElectionSummary;
 use crate::observe::observer::{Connection, DiskState};
 use crate::observe::status::{
     CommandStatus, ConditionStatus, ElectionStatus, FailureStatus, FaultStatus, JobOrderStatus,
-    JobStatus, MemberStatus, OwnJobStatus, Reader, Status, WorkStatus,
+    JobStatus, MemberStatus, OwnJobStatus, OwnRequestsStatus, Reader, Status, WorkStatus,
 };
 use crate::raft::event::Role;
 use crate::raft::types::{NodeId, Term, Time, millis};
@@ -194,6 +195,12 @@ fn work_status(work: &RunningWork, now: Time) -> WorkStatus {
         }),
         application: Some(summary.application.unwrap_or("absent").to_owned()),
         jobs: work.own_jobs().iter().map(|job| (job.clone(), own_job(work, job, now))).collect(),
+        requests: work.read_requests().map(|counts| OwnRequestsStatus {
+            admitted: counts.admitted.get(),
+            panicked: counts.panicked.get(),
+            last_panic: counts.last_panic.lock().clone(),
+            check_error: counts.check_error.lock().clone(),
+        }),
     }
 }
 

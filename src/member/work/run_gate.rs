@@ -38,7 +38,7 @@ pub(crate) struct RunGateState {
     pub(crate) runs_end: Time,
     /// The part of the drain limit that the jobs need to stop, once a handover has begun.
     pub(crate) stop_time: Duration,
-    /// The driver would hand over, because its disk or its commits are stalled.
+    /// The driver would hand over, because its disk or its commits are stalled, or its check fails.
     pub(crate) is_stalled: bool,
     requested_until: Time,
     closed_until: Time,
@@ -54,7 +54,7 @@ pub(crate) enum Hold {
     Requested,
     /// An ordered move has been allowed, and is about to begin.
     Allowed,
-    /// The leader's disk or its commits are stalled.
+    /// The leader's disk or its commits are stalled, or its health check fails.
     Stall,
     /// A failing job asks for another leader.
     FailingJob,

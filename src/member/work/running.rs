@@ -14,10 +14,12 @@ use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use self::pace::Pace;
 use self::progress_times::ProgressTimes;
 use self::requests_log::{RequestsCode, RequestsLog};
+use super::stay::Stay;
 use crate::host::debug::debug_in_one_line;
 use crate::host::sync::{Arc, Mutex, MutexGuard, OnceLock, Weak};
 use crate::observe::conditions::ConditionKind;
 use crate::observe::conditions::table::REQUESTS_JOB;
+use crate::observe::gauges::requests::RequestCounts;
 use crate::observe::gauges::{JobSummary, WorkProbe, WorkReading};
 use crate::observe::observer::STATUS_LEN_MAX;
 use crate::observe::reports::Progress;
@@ -52,8 +54,9 @@ pub(crate) struct RunningWork {
     jobs_changed: AtomicBool,
     jobs: Mutex<JobSummary>,
     own_attempts: Mutex<BTreeMap<String, OwnAttempts>>,
-    /// This member has a `Requests`.
-    serves_requests: AtomicBool,
+    /// Set if this member has a `Requests`.
+    request_counts: OnceLock<Arc<RequestCounts>>,
+    pub(crate) stay: Stay,
     requests: Mutex<Option<Box<RequestsLog>>>,
 }
 
@@ -274,8 +277,8 @@ impl RunningWork {
     }
 
     #[cfg(feature = "jobs")]
-    pub(crate) fn declare_requests(&self) {
-        self.serves_requests.store(true, Ordering::Relaxed);
+    pub(crate) fn declare_requests(&self) -> &Arc<RequestCounts> {
+        self.request_counts.get_or_init(Arc::default)
     }
 
     pub(crate) fn requests(&self) -> MutexGuard<'_, Option<Box<RequestsLog>>> {
@@ -285,9 +288,7 @@ impl RunningWork {
     /// Returns the log of the term `led`, in which this member leads, or else that of the last term
     /// that it led. `None` without a `Requests`, and on a follower whose job has never run.
     pub(crate) fn requests_in(&self, led: Option<(Term, Time)>) -> Option<RequestsLog> {
-        if !self.serves_requests.load(Ordering::Relaxed) {
-            return None;
-        }
+        self.request_counts.get()?;
         let log = self.requests().as_deref().cloned();
         let Some((term, since)) = led else { return log };
 
@@ -513,6 +514,10 @@ impl WorkProbe for RunningWork {
             is_stuck: summary.is_stuck,
             application_fault: summary.application_fault,
         }
+    }
+
+    fn read_requests(&self) -> Option<&RequestCounts> {
+        self.request_counts.get().map(Arc::as_ref)
     }
 
     fn read_jobs(&self) -> JobSummary {

@@ -99,6 +99,8 @@ pub(crate) struct Session {
     own_time: OwnTime,
     /// How long the work may go on once it is asked to stop, if that can be less than the drain limit.
     finish_limit: Option<Duration>,
+    /// Set while the attempt that serves requests runs its set-up.
+    set_up_alive_at: Mutex<Option<Time>>,
     /// Set if a hang is only recorded, and `hustings run` decides on the handover.
     hangs: OnceLock<Mutex<hang::Hangs>>,
     /// A longer sleep is logged, because it would count as a stall.
@@ -183,6 +185,7 @@ impl Session {
             timeout,
             own_time: OwnTime::new(limit),
             finish_limit: None,
+            set_up_alive_at: Mutex::default(),
             hangs: OnceLock::new(),
             who: guard.who.clone(),
             lease: guard.lease.clone(),

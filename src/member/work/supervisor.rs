@@ -13,7 +13,7 @@
 
 pub(crate) mod end;
 mod lease;
-mod stall;
+pub(crate) mod stall;
 mod start;
 pub(crate) mod stuck;
 

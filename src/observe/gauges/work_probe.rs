@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::panic::RefUnwindSafe;
 
+use super::requests::RequestCounts;
 use super::{Gauges, JobSummary};
 use crate::observe::conditions::ConditionKind;
 use crate::observe::work_state::WorkState;
@@ -16,6 +17,9 @@ pub(crate) trait WorkProbe: Send + Sync + RefUnwindSafe {
 
     /// The jobs that this member would run as leader.
     fn read_own_jobs(&self) -> BTreeSet<String>;
+
+    /// `None` if the member has no `Requests`.
+    fn read_requests(&self) -> Option<&RequestCounts>;
 }
 
 /// A group's work at one moment.
@@ -42,6 +46,10 @@ impl Gauges {
 
     pub(crate) fn jobs(&self) -> JobSummary {
         self.work.as_deref().map(WorkProbe::read_jobs).unwrap_or_default()
+    }
+
+    pub(crate) fn requests(&self) -> Option<&RequestCounts> {
+        self.work.as_deref()?.read_requests()
     }
 
     pub(crate) fn own_jobs(&self) -> BTreeSet<String> {

@@ -14,6 +14,7 @@ pub struct RequestsStatus {
     /// | code | meaning |
     /// |---|---|
     /// | `starting` | Its lease is not exclusive yet, or its first health check has not ended. |
+    /// | `setting_up` | Its set-up runs. |
     /// | `check_failing` | Its health check fails. |
     /// | `check_flapping` | Its health check keeps changing its result, so it admits requests only at times. |
     /// | `stopping` | It waits for the open requests, in a handover or after a pause. |
@@ -28,4 +29,18 @@ pub struct RequestsStatus {
     pub gap_began_ago_ms: u64,
     /// The milliseconds since the gap ended; `None` while it lasts.
     pub gap_ended_ago_ms: Option<u64>,
+}
+
+/// What a member has seen of its `Requests` since it started, whether it leads or not.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct OwnRequestsStatus {
+    /// The number of requests that it has admitted.
+    pub admitted: u64,
+    /// The number of those whose handler panicked while it held the guard.
+    pub panicked: u64,
+    /// The newest of those panics.
+    pub last_panic: Option<String>,
+    /// The error of its health check, while that fails.
+    pub check_error: Option<String>,
 }

@@ -116,7 +116,7 @@ pub enum Control {
     SuccessorAfterFailure(Option<NodeId>),
     /// Makes this leader step down without waiting for its last record, and campaign last.
     AbandonCommit,
-    /// Whether a leader stays although it should yield for a stall.
+    /// Whether a leader stays although it should yield for a stall, or because it is unfit.
     DeferStallResignation(bool),
     /// Whether the storage hangs in a call other than a write. That counts as a stalled write.
     StorageBlocked(bool),

@@ -48,6 +48,7 @@ pub(super) struct Instruments {
     pub(super) interval: Histogram<f64>,
     pub(super) round_trip: Histogram<f64>,
     pub(super) persist: Histogram<f64>,
+    pub(super) request_wait: Histogram<f64>,
     /// The nodes that the gauges' callbacks report on.
     pub(super) nodes: Nodes,
     /// Whether all measurements are discarded. `is_noop` alone could mistake an application's
@@ -105,6 +106,7 @@ impl Instruments {
             interval: seconds("raft.heartbeat.interval", WAIT_BUCKETS),
             round_trip: seconds("raft.heartbeat.rtt", RTT_BUCKETS),
             persist: seconds("raft.hard_state.persist.duration", WRITE_BUCKETS),
+            request_wait: seconds("raft.requests.wait.duration", WAIT_BUCKETS),
             are_noop: is_noop(provider) && !nodes.has_readers(),
             nodes,
         }

@@ -2,6 +2,7 @@
 
 mod conditions;
 mod jobs;
+mod requests;
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -205,6 +206,7 @@ pub(super) fn observe(meter: &Meter, nodes: &Nodes) {
     observe_work(register);
     conditions::observe(register);
     jobs::observe(register);
+    requests::observe(register);
     observe_losses(register);
     observe_driver(&Registrar { meter, nodes, each: Nodes::each_driver });
 }

@@ -439,6 +439,12 @@ const TABLE: &[Attribute] = &[
         "how late the driver handled a deadline; in `raft.alive`, the maximum since the previous \
          report",
     ),
+    one_of(
+        "raft.requests.outcome",
+        &["here", "elsewhere", "unavailable"],
+        "the `Admission` that a request got",
+    ),
+    one_of("raft.requests.phase", &["waiting", "admitted"], "how far an open request has got"),
     text("raft.condition.kind", "the code of the condition"),
     one_of("raft.condition.severity", &["ticket", "page"], "the member's rating of the condition"),
     flag("raft.condition.blocks_rollout", "whether a rollout must wait for the condition to end"),

@@ -74,11 +74,14 @@ impl Machine {
         gave_up
     }
 
-    /// Records that the health check keeps failing with this error, or passes. The attempt that
-    /// serves requests goes on, so that its open requests do.
+    /// Records that the health check keeps failing with this error, or that requests are admitted.
+    /// The attempt that serves requests goes on, so that its open requests do.
     pub(in crate::app::jobs) fn record_check(&mut self, error: Option<String>) {
-        let is_serving = |slot: &&Slot| slot.spec.serving.is_some() && slot.started().is_some();
-        let Some(slot) = self.slots.iter().find(is_serving) else { return };
+        let is_serving = |slot: &&mut Slot| slot.spec.serving.is_some() && slot.started().is_some();
+        let Some(slot) = self.slots.iter_mut().find(is_serving) else { return };
+        if error.is_none() {
+            slot.streak = None;
+        }
 
         let entry = entry_of(&mut self.table, slot);
         let failures = if error.is_some() { FAILING_CHECKS } else { 0 };

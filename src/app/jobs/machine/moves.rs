@@ -25,6 +25,8 @@ pub(in crate::app::jobs) enum Move {
     AllFailing(usize),
     /// A rare run keeps failing here.
     RareRun(usize),
+    /// The set-up of the job that serves requests has failed.
+    SetUp { job: usize, is_repeated: bool },
 }
 
 impl Machine {
@@ -33,6 +35,10 @@ impl Machine {
         // A stuck attempt has its own handover. While that is deferred, the others retry.
         if self.slots.iter().any(|slot| slot.is_stuck) {
             return None;
+        }
+
+        if let Some(cause) = self.failed_set_up().filter(|_| self.has_willing_member) {
+            return Some(cause);
         }
 
         let rare = || self.slots.iter().position(|slot| self.wants_other_member(slot, now));
@@ -64,7 +70,8 @@ impl Machine {
 
     /// Whether a decision depends on `able_members` or `has_willing_member`.
     pub(in crate::app::jobs) fn needs_members(&self, now: Now) -> bool {
-        if self.serves_requests() && self.all_failing(now).is_some() {
+        let all_fail = self.serves_requests() && self.all_failing(now).is_some();
+        if all_fail || self.failed_set_up().is_some() {
             return true;
         }
 
@@ -118,6 +125,14 @@ impl Machine {
         let failed = self.slots.iter().enumerate().filter(|(_, slot)| slot.streak.is_some());
         let idle = failed.filter(|(_, slot)| slot.started().is_none());
         idle.max_by_key(|(_, slot)| slot.last_end).map(|(job, _)| job)
+    }
+
+    /// The job that serves requests fails only in its set-up.
+    fn failed_set_up(&self) -> Option<Move> {
+        let job = self.slots.iter().position(|slot| slot.spec.serving.is_some())?;
+        let slot = &self.slots[job];
+        let is_repeated = slot.streak?.in_run >= FAILURES_BEFORE_MOVE;
+        slot.started().is_none().then_some(Move::SetUp { job, is_repeated })
     }
 
     fn serves_requests(&self) -> bool {

@@ -25,6 +25,8 @@ pub(in crate::app::jobs) enum Admission {
     Short,
     /// A move is about to begin. Only continuous jobs start.
     Continuous,
+    /// The member was told to stop, and leads only because nobody else wants to.
+    Requests,
     /// A handover waits for runs, for at most `left`. Runs whose timeout fits in that may start.
     Fitting {
         left: Duration,
@@ -115,6 +117,7 @@ impl Machine {
         match admission {
             Admission::All => true,
             Admission::NotReady | Admission::Continuous => is_continuous,
+            Admission::Requests => slot.spec.serving.is_some(),
             Admission::Short => is_continuous || self.is_short(slot),
             // A continuous job that ended without failing stays stopped: its process is leaving.
             Admission::Fitting { may_restart, .. } if is_continuous => {
@@ -185,7 +188,7 @@ impl Machine {
             run.details_mut().last = AttemptDetails { term: self.term, node, ..Default::default() };
             run.attempt = run.attempt.saturating_add(1);
         } else if slot.spec.serving.is_some() {
-            // Its `failures` are those of checks, and not of attempts.
+            // Its `failures` include those of checks, which end no attempt.
             run.attempt = 1;
         } else {
             run.attempt = run.failures.saturating_add(1);

@@ -50,7 +50,7 @@ impl Machine {
             },
             Admission::NotReady => (WaitCode::Lease, None),
             Admission::Fitting { left, .. } => (WaitCode::Handover, Some(now.wall + left)),
-            Admission::Nothing => (WaitCode::Handover, None),
+            Admission::Requests | Admission::Nothing => (WaitCode::Handover, None),
             Admission::All | Admission::Short | Admission::Continuous => (WaitCode::Move, None),
         })
     }

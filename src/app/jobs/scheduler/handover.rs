@@ -14,6 +14,7 @@ use crate::member::elector::Leadership;
 use crate::member::work::loss_cause::LossCause;
 use crate::member::work::run_gate::Hold;
 use crate::observe::job_table::Reason;
+use crate::observe::observer::HandoverReason;
 use crate::raft::types::Time;
 
 /// The time that continuous jobs get to stop, unless the drain limit is very short or long.
@@ -55,11 +56,8 @@ impl Scheduler<'_> {
         }
 
         let wanted = if self.is_stopping() { None } else { self.machine.wanted_move(now) };
-        if let Some(cause @ (Move::AllFailing(job) | Move::RareRun(job))) = wanted
-            && !self.machine.has_runs()
-        {
-            self.machine.record_move(cause);
-            self.failure = self.last_failures.remove(&job);
+        if let Some(cause) = wanted {
+            self.begin_move(cause);
         }
 
         // The driver takes this lock too, so it is not held while the attempts are chosen.
@@ -73,13 +71,28 @@ impl Scheduler<'_> {
             admission => admission,
         };
         let is_ordered = holds.iter().any(|hold| matches!(hold, Hold::Requested | Hold::Allowed));
-        self.admitted = (admission, is_ordered || self.lead.session.lease.is_stop_planned());
+        let is_planned =
+            admission == Admission::Requests || self.lead.session.lease.is_stop_planned();
+        self.admitted = (admission, is_ordered || is_planned);
 
         let starts = self.machine.propose(now, admission);
 
         // A handover that has begun has its own deadline, so no move waits for its runs.
         gate.end_admission(self.machine.has_runs() && self.lead.is_valid());
         starts
+    }
+
+    /// Begins the move, unless it has to wait for the runs in progress.
+    fn begin_move(&mut self, cause: Move) {
+        let (Move::AllFailing(job) | Move::RareRun(job) | Move::SetUp { job, .. }) = cause;
+        if self.machine.has_runs() {
+            // Nobody admits requests meanwhile, so the runs get only the drain limit.
+            let Move::SetUp { is_repeated: true, .. } = cause else { return };
+            self.lead.session.resign(HandoverReason::Failure);
+        }
+
+        self.machine.record_move(cause);
+        self.failure = self.last_failures.remove(&job);
     }
 
     /// Tells the driver of the runs in progress, for which it delays the move for a stall.
@@ -137,6 +150,9 @@ impl Scheduler<'_> {
         let lease = &self.lead.session.lease;
         let is_blocked = *self.is_blocked.borrow();
         if !self.is_stopping() {
+            if self.lead.session.link.running_work.stay.has_begun() {
+                return Admission::Requests;
+            }
             let is_ready = self.store.is_usable && self.lead.is_exclusive() && !is_blocked;
             return if is_ready { Admission::All } else { Admission::NotReady };
         }

@@ -4,15 +4,18 @@
 use std::future::pending;
 use std::time::Duration;
 
+use tokio::sync::watch;
+
 use super::Scheduler;
-use crate::app::jobs::health::{Health, HealthWatch};
+use crate::app::jobs::health::HealthWatch;
 use crate::app::jobs::machine::Now;
+use crate::member::elector::request_gate::check::Health;
 use crate::raft::types::Time;
 
 /// If other jobs use up the drain limit, no request is admitted in its last part, so that short
 /// requests can end. A longer time would be an outage if a job ends just within the limit.
 const LAST_REQUESTS_TIME: Duration = Duration::from_millis(250);
-/// The time to stop for a continuous job that is in no step, while the leader's check hangs.
+/// The time to stop for work that has most likely hung on what the leader's check finds broken.
 const HUNG_STOP_TIME: Duration = Duration::from_millis(500);
 
 impl Scheduler<'_> {
@@ -44,9 +47,14 @@ impl Scheduler<'_> {
             return;
         }
 
+        // The open requests need what the check finds broken, and would only delay the successor.
+        let health = self.health.as_ref().map(HealthWatch::latest);
+        let is_broken = matches!(health, Some(Health::Failing { is_lasting: true, .. }));
+        let limit = if is_broken { HUNG_STOP_TIME } else { Duration::MAX };
+
         for (job, running) in &mut self.running {
             if let Some(serving) = self.plan.jobs[*job].serving {
-                running.ask_to_stop(now.monotonic + serving.finish_limit);
+                running.ask_to_stop(now.monotonic + serving.finish_limit.min(limit));
             }
         }
     }
@@ -56,10 +64,11 @@ impl Scheduler<'_> {
         self.drained_at().before(LAST_REQUESTS_TIME)
     }
 
-    /// Stores a lasting failure of the check in the table, or the check's recovery.
+    /// Stores a lasting failure of the check in the table, or that requests are admitted again.
     pub(super) fn record_health(&mut self) {
+        let is_open = self.plan.gate.as_ref().is_some_and(|gate| gate.is_open());
         match self.health.as_mut().map(HealthWatch::current) {
-            Some(Health::Passing) => self.machine.record_check(None),
+            Some(Health::Passing) if is_open => self.machine.record_check(None),
             Some(Health::Failing { error, is_lasting: true, .. }) => {
                 self.machine.record_check(Some(error));
             }
@@ -71,6 +80,14 @@ impl Scheduler<'_> {
 pub(super) async fn health_changed(health: &mut Option<HealthWatch>) {
     match health {
         Some(health) => health.changed().await,
+        None => pending().await,
+    }
+}
+
+pub(super) async fn gate_changed(changes: &mut Option<watch::Receiver<()>>) {
+    match changes {
+        // The plan keeps the sender alive.
+        Some(changes) => drop(changes.changed().await),
         None => pending().await,
     }
 }

@@ -7,6 +7,8 @@ use tokio::sync::watch;
 
 use crate::member::driver::monitor::view::{self, Cause, EventSender, View};
 use crate::member::driver::policy::advertisement::Advertisement;
+#[cfg(feature = "jobs")]
+use crate::member::driver::policy::advertisement::Redirect;
 use crate::raft::event::{Change, ChangeOutcome, Event, EventKind};
 use crate::raft::node::Node;
 use crate::raft::record::{Member, RecordId};
@@ -16,6 +18,8 @@ use crate::raft::types::NodeId;
 #[derive(Debug)]
 pub(crate) struct Published {
     pub(crate) view: watch::Sender<View>,
+    #[cfg(feature = "jobs")]
+    pub(crate) redirect: watch::Sender<Redirect>,
     pub(crate) events: Arc<EventSender>,
     pub(crate) proclaimed: watch::Sender<Option<Bytes>>,
     pub(crate) members: watch::Sender<Vec<Member>>,
@@ -35,6 +39,8 @@ impl Published {
 
         Published {
             view: watch::Sender::new(view::of(node, Cause::Started)),
+            #[cfg(feature = "jobs")]
+            redirect: watch::Sender::default(),
             events: Arc::default(),
             proclaimed: watch::Sender::new(None),
             members: watch::Sender::new(Vec::new()),
@@ -47,6 +53,11 @@ impl Published {
     /// Publishes the view, and the committed value and members.
     pub(super) fn update(&mut self, node: &Node, events: &[Event], advertisement: &Advertisement) {
         view::publish(node, events, advertisement.of_leader(node), &self.view);
+        #[cfg(feature = "jobs")]
+        self.redirect.send_if_modified(|known| {
+            let redirect = advertisement.redirect(node);
+            std::mem::replace(known, redirect) != *known
+        });
 
         let committed = node.committed();
         if committed.map(|record| record.id) == self.committed {

@@ -7,6 +7,8 @@ use crate::raft::types::Time;
 
 #[derive(Debug)]
 pub(crate) struct Shutdown {
+    /// Set between the command and `has_begun`, while the application keeps the member.
+    pub(crate) stay: Option<StayTimes>,
     pub(crate) has_begun: bool,
     /// The group stops then, even if its work has not ended.
     pub(crate) deadline: Time,
@@ -14,9 +16,23 @@ pub(crate) struct Shutdown {
     pub(crate) deferred_until: Option<Time>,
 }
 
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct StayTimes {
+    pub(crate) since: Time,
+    pub(crate) until: Time,
+}
+
 impl Shutdown {
     pub(super) const NOT_BEGUN: Shutdown =
-        Shutdown { has_begun: false, deadline: Time::NEVER, deferred_until: None };
+        Shutdown { stay: None, has_begun: false, deadline: Time::NEVER, deferred_until: None };
+
+    pub(crate) fn was_ordered(&self) -> bool {
+        self.has_begun || self.stay.is_some()
+    }
+
+    pub(crate) fn stay(&mut self, now: Time, limit: Duration) {
+        self.stay = Some(StayTimes { since: now, until: now + limit });
+    }
 
     /// Sets the deadline: the drain limit for the work, plus time for the handover.
     pub(crate) fn begin(&mut self, now: Time, node: &Node, drain_limit: Duration) {

@@ -34,6 +34,20 @@ struct DeliveryState {
     confirmed_by: Option<StartId>,
 }
 
+/// Where a member that does not admit a request should send it.
+#[cfg(feature = "jobs")]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) enum Redirect {
+    /// No other member is known to lead, or its process appears to be gone.
+    #[default]
+    Nowhere,
+    To(Arc<str>),
+    /// The leader has advertised no value.
+    NotAdvertised,
+    /// The leader advertises the same value as this member.
+    OwnAddress,
+}
+
 impl Advertisement {
     pub(crate) fn new(own: Option<Arc<str>>) -> Advertisement {
         Advertisement { own, ..Advertisement::default() }
@@ -93,6 +107,20 @@ impl Advertisement {
                 delivery.confirmed_by = carried.then_some(start);
             }
             _ => {}
+        }
+    }
+
+    #[cfg(feature = "jobs")]
+    pub(crate) fn redirect(&self, node: &Node) -> Redirect {
+        let follows = node.leader().is_some_and(|leader| *leader != node.config().node);
+        if !follows || node.suspects_leader() {
+            return Redirect::Nowhere;
+        }
+
+        match self.of_leader(node) {
+            None => Redirect::NotAdvertised,
+            address if address == self.own.as_ref() => Redirect::OwnAddress,
+            Some(address) => Redirect::To(address.clone()),
         }
     }
 

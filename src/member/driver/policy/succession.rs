@@ -68,6 +68,11 @@ pub(crate) fn is_willing(node: &Node, peers: &Peers, name: &NodeId) -> bool {
     suitability(node, peers, name) == Some(Suitability::Willing)
 }
 
+/// Whether the member asks to lead, even if its work has failed recently.
+pub(crate) fn wants_work(node: &Node, name: &NodeId) -> bool {
+    node.willingness_of(name).is_some_and(Willingness::is_willing)
+}
+
 /// Whether the member would run the work if it led.
 pub(crate) fn can_work(node: &Node, peers: &Peers, name: &NodeId) -> bool {
     suitability(node, peers, name) > Some(Suitability::Idle)

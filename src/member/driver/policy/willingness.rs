@@ -24,6 +24,8 @@ pub(crate) struct WillingnessTracker {
     /// The work of this member's `Service` has given up.
     pub(crate) has_given_up: bool,
     pub(crate) is_runtime_blocked: bool,
+    /// The member was told to stop, and only stays for its answers.
+    has_withdrawn: bool,
     idle_report: IdleReport,
 }
 
@@ -48,6 +50,7 @@ impl WillingnessTracker {
             has_failed: false,
             has_given_up: false,
             is_runtime_blocked: false,
+            has_withdrawn: false,
             idle_report: IdleReport::Immediately,
         }
     }
@@ -63,6 +66,17 @@ impl WillingnessTracker {
     /// Reports `Idle` without delay, because the waiting call did not accept the leadership.
     pub(crate) fn decline(&mut self, now: Time) {
         self.idle_report = IdleReport::At(now);
+    }
+
+    /// Reports `Idle` from now on, although calls wait for leadership.
+    pub(crate) fn withdraw(&mut self, now: Time) {
+        self.has_withdrawn = true;
+        self.decline(now);
+    }
+
+    /// Whether the member is unfit for a reason other than its health check.
+    pub(crate) fn has_other_fault(&self) -> bool {
+        self.unfit.is_some() || self.is_runtime_blocked || self.has_given_up
     }
 
     /// When a delayed `Idle` is due. The first needs no deadline: `Driver::add_group` reports it.
@@ -118,7 +132,7 @@ impl WillingnessTracker {
         if let Some(standby) = self.standby {
             return standby.willingness();
         }
-        match (self.unfit(), wanted) {
+        match (self.unfit(), wanted && !self.has_withdrawn) {
             _ if self.is_runtime_blocked => Willingness::Unfit,
             (Some(_), _) => Willingness::Unfit,
             // Only a side task wants to lead. Unlike an idle leader, an unfit one hands over even

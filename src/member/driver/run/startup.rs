@@ -188,6 +188,8 @@ impl Driver {
             group: group.index,
             node: group.node.config().node.clone(),
             view: published.view.subscribe(),
+            #[cfg(feature = "jobs")]
+            redirect: published.redirect.subscribe(),
             events: Arc::downgrade(&published.events),
             proclaimed: published.proclaimed.subscribe(),
             #[cfg(all(feature = "jobs", feature = "telemetry"))]

@@ -8,7 +8,6 @@ use bytes::Bytes;
 use tokio::sync::oneshot;
 
 use super::{GroupMut, HasLeft};
-use crate::member::driver::StopReason;
 use crate::member::driver::caller::Caller;
 use crate::member::driver::command::Command;
 use crate::member::driver::error::{ProclaimError, ResignError};
@@ -200,27 +199,6 @@ impl GroupMut<'_> {
         }
         self.push_command(UserCommandKind::Campaign, context);
         self.step(Input::Campaign)
-    }
-
-    /// Begins the shutdown. If a member's new disk is being admitted to vote, that completes first.
-    fn shut_down(&mut self, reason: StopReason) -> Result<(), HasLeft> {
-        self.report_stop(reason);
-        self.decide_transfer_now()?;
-
-        let now = self.io.clock.now();
-        let limit = self.group.options.drain_limit;
-        self.group.shutdown.begin(now, &self.group.node, limit);
-
-        // A follower stays while the leader's work needs its lease grants (`raft/node/linger.rs`).
-        let signalled_ago = now.since(self.io.note_stop_request(now));
-        self.group.control(now, Control::Linger { signalled_ago, limit });
-
-        self.io.note_leaving(self.group.index);
-        if self.group.shutdown.deferred_until.is_some() {
-            Ok(())
-        } else {
-            self.step(Input::Shutdown)
-        }
     }
 
     /// Tells the observers of a user's command, with the trace context of its caller.

@@ -41,7 +41,8 @@ impl GroupMut<'_> {
             group.control_before_step(now, Control::EarlyElection(group.wants_early_election()));
         }
         if group.node.lease().is_some() {
-            let defers = group.work.defers_stall_handover(now);
+            let defers =
+                !group.plans.willingness.has_other_fault() && group.work.defers_stall_handover(now);
             group.switch(
                 now,
                 |sent| &mut sent.defers_stall,

@@ -92,7 +92,7 @@ impl GroupMut<'_> {
 
     /// Reports why the member stops, unless it has begun to for another reason.
     pub(super) fn report_stop(&mut self, reason: StopReason) {
-        if !self.group.shutdown.has_begun {
+        if !self.group.shutdown.was_ordered() {
             self.report(reason.into_report());
         }
     }

@@ -5,6 +5,7 @@ use crate::member::driver::monitor::diagnosis;
 use crate::member::driver::peers::other_members;
 use crate::member::work::backoff::RETRY_MAX;
 use crate::member::work::link::Message;
+use crate::member::work::news::RuntimeState;
 use crate::member::work::news::{ApplicationEvent, EndedRun, WorkEnd};
 use crate::member::work::supervisor::end::Outcome;
 use crate::observe::reports::{MemberReport, Report, WorkFailed};
@@ -31,7 +32,10 @@ impl GroupMut<'_> {
             Message::Trial => work.lifecycle.allow_trial(now),
             Message::Application(event) => self.record_application(event),
             Message::Runtime(state) => {
-                for control in work.record_runtime(state, self.group.node.term()) {
+                if matches!(state, RuntimeState::ShutDown) {
+                    self.abandon_stay(now)?;
+                }
+                for control in self.group.work.record_runtime(state, self.group.node.term()) {
                     self.group.control(now, control);
                 }
             }

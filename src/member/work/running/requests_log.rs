@@ -19,6 +19,7 @@ const QUIET_TIME: Duration = Duration::from_secs(30);
 pub(crate) enum RequestsCode {
     Admitted,
     Starting,
+    SettingUp,
     CheckFailing,
     /// Only in reports and the status, where it stands for both results of the check.
     CheckFlapping,
@@ -53,6 +54,7 @@ impl RequestsCode {
         match self {
             RequestsCode::Admitted => "admitted",
             RequestsCode::Starting => "starting",
+            RequestsCode::SettingUp => "setting_up",
             RequestsCode::CheckFailing => "check_failing",
             RequestsCode::CheckFlapping => "check_flapping",
             RequestsCode::Stopping => "stopping",

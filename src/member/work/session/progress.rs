@@ -19,7 +19,7 @@ impl Session {
     /// Records that work in this process has just made progress.
     pub(crate) fn record_progress(&self) {
         if self.serves_requests() {
-            return;
+            return self.renew_set_up();
         }
 
         let now = self.lease.now();
@@ -32,7 +32,7 @@ impl Session {
     #[cfg(feature = "agent")]
     pub(crate) fn record_step(&self) {
         if self.serves_requests() {
-            return;
+            return self.renew_set_up();
         }
 
         let now = self.lease.now();
@@ -43,6 +43,12 @@ impl Session {
         if self.liveness.purpose().must_progress || self.liveness.pace.last().is_some() {
             self.liveness.pace.record_step(now);
             self.root().liveness.reported.record_progress(now);
+        }
+    }
+
+    fn renew_set_up(&self) {
+        if let Some(alive_at) = &mut *self.set_up_alive_at.lock() {
+            *alive_at = self.lease.now();
         }
     }
 

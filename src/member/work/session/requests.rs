@@ -3,6 +3,7 @@
 use crate::member::work::running::requests_log::{RequestsCode, RequestsLog};
 use crate::member::work::session::Session;
 use crate::observe::reports::Requests;
+use crate::raft::types::Time;
 
 /// Whether a leader with a [`Requests`](crate::jobs::Requests) admits requests, and if not, why.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -10,6 +11,7 @@ pub(crate) enum RequestsState {
     Admitted,
     /// Its lease is not exclusive yet, or its first health check has not ended.
     Starting,
+    SettingUp,
     /// Its health check fails with this error.
     CheckFailing(String),
     /// It was asked to stop, and waits for the open requests.
@@ -21,10 +23,18 @@ pub(crate) enum RequestsState {
 impl Session {
     /// Called by the attempt that serves requests, at its start and at each change.
     pub(crate) fn report_requests(&self, state: &RequestsState) {
+        *self.set_up_alive_at.lock() =
+            (*state == RequestsState::SettingUp).then(|| self.lease.now());
+
         if let Some(report) = self.record_requests(state) {
             self.report(report);
             self.log_requests(state);
         }
+    }
+
+    /// While the set-up runs: when it last reported progress, or else when it began.
+    pub(crate) fn set_up_alive_at(&self) -> Option<Time> {
+        *self.set_up_alive_at.lock()
     }
 
     /// Publishes the state, and returns its report unless the check flaps.
@@ -32,6 +42,7 @@ impl Session {
         let (code, error) = match state {
             RequestsState::Admitted => (RequestsCode::Admitted, None),
             RequestsState::Starting => (RequestsCode::Starting, None),
+            RequestsState::SettingUp => (RequestsCode::SettingUp, None),
             RequestsState::CheckFailing(error) => (RequestsCode::CheckFailing, Some(&**error)),
             _ if self.link.running_work.are_requests_paused() => (RequestsCode::Paused, None),
             RequestsState::Stopping => (RequestsCode::Stopping, None),
@@ -52,6 +63,7 @@ impl Session {
     fn log_requests(&self, state: &RequestsState) {
         let text = match state {
             RequestsState::Admitted => "this member admits requests",
+            RequestsState::SettingUp => "this member runs its set-up, and then admits requests",
             RequestsState::Stopping => {
                 "this member admits no more requests, and waits for the open ones"
             }

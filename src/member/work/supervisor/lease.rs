@@ -38,7 +38,7 @@ impl Supervisor {
             cell.watch_end();
         }
 
-        if events.iter().any(is_storage_revocation) {
+        if events.iter().any(may_be_for_stall) {
             self.limit_stall_drain();
         }
     }
@@ -122,6 +122,10 @@ fn revocation_cause(events: &[Event]) -> Option<LossCause> {
     })
 }
 
-fn is_storage_revocation(event: &Event) -> bool {
-    matches!(event.kind, EventKind::GuardRevoked { cause: Revocation::StorageStalled, .. })
+fn may_be_for_stall(event: &Event) -> bool {
+    matches!(
+        event.kind,
+        EventKind::GuardRevoked { cause: Revocation::StorageStalled, .. }
+            | EventKind::GuardRevoked { handover: Some(HandoverReason::Unfit), .. }
+    )
 }

@@ -1,4 +1,5 @@
-//! Delays the handover for a stalled disk or stalled commits while scheduled runs are in progress.
+//! Delays the handover for a *stall* while scheduled runs are in progress. A stall is a stalled disk,
+//! stalled commits, or a failing health check.
 //!
 //! Most stalls pass, and a handover cuts off the runs that outlast the drain limit. But a run may
 //! itself be waiting for the stalled disk. So the wait and the handover share one deadline.
@@ -17,6 +18,15 @@ const DISK_WAIT_MIN: Duration = Duration::from_mins(1);
 pub(super) struct StalledSince {
     disk: Option<Time>,
     commits: Option<Time>,
+    check: Option<Time>,
+}
+
+/// The stalls that ask for a handover now.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Stalls {
+    pub(crate) disk: bool,
+    pub(crate) commits: bool,
+    pub(crate) check: bool,
 }
 
 impl Supervisor {
@@ -26,11 +36,12 @@ impl Supervisor {
 
     /// Records which stalls ask for a handover now, and returns whether that is news. One that has
     /// passed is forgotten.
-    pub(crate) fn record_stall(&mut self, now: Time, of_disk: bool, of_commits: bool) -> bool {
+    pub(crate) fn record_stall(&mut self, now: Time, stalls: Stalls) -> bool {
         let before = self.stalled_since;
         self.stalled_since = StalledSince {
-            disk: of_disk.then(|| before.disk.unwrap_or(now)),
-            commits: of_commits.then(|| before.commits.unwrap_or(now)),
+            disk: stalls.disk.then(|| before.disk.unwrap_or(now)),
+            commits: stalls.commits.then(|| before.commits.unwrap_or(now)),
+            check: stalls.check.then(|| before.check.unwrap_or(now)),
         };
 
         if self.stalled_since == before {
@@ -58,10 +69,11 @@ impl Supervisor {
     }
 
     fn stall_deadline(&self) -> Time {
-        let StalledSince { disk, commits } = self.stalled_since;
+        let StalledSince { disk, commits, check } = self.stalled_since;
         let drain_limit = self.drain_limit;
         let of_disk = disk.map_or(Time::NEVER, |since| since + drain_limit.max(DISK_WAIT_MIN));
         let of_commits = commits.map_or(Time::NEVER, |since| since + drain_limit);
-        of_disk.min(of_commits)
+        let of_check = check.map_or(Time::NEVER, |since| since + drain_limit);
+        of_disk.min(of_commits).min(of_check)
     }
 }

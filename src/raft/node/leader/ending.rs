@@ -153,6 +153,8 @@ impl Leader {
         reason: Option<HandoverReason>,
     ) -> Next {
         match self.phase {
+            // The node goes on as a follower, but hands over as if it stopped.
+            _ if cause == Revocation::ShuttingDown => self.shut_down(common),
             Phase::Leading | Phase::Preparing { .. } => {
                 self.call_off_transfer(common);
                 self.drain(common, AfterDrain::Resign(cause), reason)

@@ -57,7 +57,8 @@ impl Leader {
         if !common.defers_stall_resignation && self.should_yield_for_stall(common) {
             return self.revoke(common, Revocation::StorageStalled);
         }
-        if !is_idle_or_unfit(common, willingness) {
+        let is_deferred = willingness == Willingness::Unfit && common.defers_stall_resignation;
+        if !is_idle_or_unfit(common, willingness) || is_deferred {
             return Next::Stay;
         }
 

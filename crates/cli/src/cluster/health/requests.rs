@@ -43,6 +43,9 @@ pub(super) fn problem(group: &Group) -> Option<Problem> {
         }
         "stopping" => ("the open ones must end first", STOPPING_REMEDY.into()),
         "paused" => ("job requests is paused", advice::resume(Some(JOB), false)),
+        "setting_up" => {
+            ("the leader runs its set-up", "wait for it, and run the command again.".into())
+        }
         "starting" => ("the leader has not begun to admit them", starting_remedy()),
         _ => ("job requests does not run", starting_remedy()),
     };

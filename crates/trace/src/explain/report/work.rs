@@ -96,6 +96,7 @@ impl fmt::Display for Refusal {
             }
             RequestsState::Stopping => write!(f, "{node} waits for the open ones"),
             RequestsState::Paused => f.write_str("job requests is paused"),
+            RequestsState::SettingUp => write!(f, "{node} runs its set-up"),
             RequestsState::Starting => write!(f, "{node} has not begun to admit them"),
             _ => write!(f, "job requests does not run on {node}"),
         }?;

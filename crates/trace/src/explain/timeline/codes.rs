@@ -121,6 +121,7 @@ codes! {
         CheckFlapping = "check_flapping", // Requests were admitted at unknown times.
         Ended = "ended",
         Paused = "paused",
+        SettingUp = "setting_up",
         Starting = "starting",
         Stopping = "stopping",
     }

@@ -201,7 +201,9 @@ impl Gap {
         let near = near.filter(|it| it.from < self.until);
 
         // The start of a leader says nothing of the one before, which may have had no `Requests`.
-        self.is_of_requests = near.clone().any(|it| it.state != RequestsState::Starting);
+        self.is_of_requests = near
+            .clone()
+            .any(|it| !matches!(it.state, RequestsState::Starting | RequestsState::SettingUp));
         self.refusals =
             near.filter(|it| it.is_refusal() && it.until > self.from).cloned().collect();
     }
