@@ -6,6 +6,7 @@
 mod evidence;
 mod gate;
 mod group;
+mod requests;
 mod transfer;
 
 use std::io::{self, Write};
@@ -50,7 +51,7 @@ pub(crate) struct Arguments {
     /// How long the member must work, or stay ready.
     #[arg(long, value_name = "DURATION", default_value = "10s", value_parser = parse_duration)]
     watch: Duration,
-    /// Give up after this long; a member with work_absent then fails [default: 5m more than --watch].
+    /// Give up after this long; a member with work_absent or a failing check then fails [default: 5m more than --watch].
     #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     deadline: Option<Duration>,
     #[command(flatten)]
@@ -80,6 +81,8 @@ struct Trial<'a> {
     waiting: String,
     /// The condition `work_absent`, if the member reported it at the last poll.
     absence: Option<String>,
+    /// The member's status at the last poll, in a group whose health check failed.
+    failing_check: Option<Status>,
     next_progress_at: Instant,
 }
 
@@ -98,13 +101,14 @@ pub(crate) async fn run(arguments: &Arguments) -> io::Result<Verdict> {
         groups: Vec::new(),
         waiting: "it does not answer".to_owned(),
         absence: None,
+        failing_check: None,
         next_progress_at: Instant::now() + Duration::from_secs(3),
     };
 
     let requests = LocalSet::new();
     let result = tokio::select! {
         result = requests.run_until(trial.conduct()) => result,
-        () = sleep(limit) => Err(trial.stop_at_deadline(limit)),
+        () = sleep(limit) => Err(trial.stop_at_deadline(limit).await),
         Ok(()) = ctrl_c() => Err(Stop::Undecided(format!("interrupted: {}", trial.waiting))),
     };
     drop(requests);
@@ -169,16 +173,29 @@ impl Trial<'_> {
         }
 
         self.absence = answer.iter().flatten().find_map(evidence::absence);
+        self.failing_check =
+            answer.iter().flatten().find(|it| requests::failing_check(it).is_some()).cloned();
         Ok(answer)
     }
 
     /// A release that never starts looks like one that starts slowly, so it fails only now.
-    fn stop_at_deadline(&self, limit: Duration) -> Stop {
+    async fn stop_at_deadline(&self, limit: Duration) -> Stop {
         let passed = format!("the --deadline of {} has passed", format_duration(limit));
-        match &self.absence {
-            Some(absence) => Stop::Failed(format!("{passed}: {absence}")),
-            None => Stop::Undecided(format!("{passed}: {}", self.waiting)),
+        if let Some(absence) = &self.absence {
+            return Stop::Failed(format!("{passed}: {absence}"));
         }
+
+        if let Some(status) = &self.failing_check
+            && let Some(failure) = requests::failing_check(status)
+        {
+            return match requests::is_another_fit(&self.client, status).await {
+                true => Stop::Failed(format!("{passed}: {failure}")),
+                false => {
+                    Stop::Undecided(format!("{passed}: no other member is fit, and {failure}"))
+                }
+            };
+        }
+        Stop::Undecided(format!("{passed}: {}", self.waiting))
     }
 
     async fn wait(&mut self, reason: String) {

@@ -6,6 +6,7 @@ mod file_limit;
 mod large_futures;
 mod mains;
 mod replicas;
+mod requests;
 mod second_task;
 mod stuck;
 

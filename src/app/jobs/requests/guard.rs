@@ -7,8 +7,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use crate::app::jobs::short_error;
 use crate::host::panics::current_panic;
-use crate::member::elector::Leadership;
 use crate::member::elector::request_gate::Pass;
+use crate::member::elector::{Leadership, WorkFailure};
 use crate::member::work::link::{Link, Message};
 
 /// An admitted request, which dereferences to its [`Leadership`]. A handover waits until the guard
@@ -62,7 +62,8 @@ impl Drop for RequestGuard {
 
         let counts = &self.0.pass.counts;
         if let Some(panic) = current_panic() {
-            *counts.last_panic.lock() = Some(short_error(&panic));
+            *counts.last_panic.lock() =
+                Some(short_error(&WorkFailure::of_error(panic).to_string()));
         }
         counts.panicked.add();
     }

@@ -195,8 +195,8 @@ async fn every_metric_has_data_after_a_kill() {
 /// Asserts that the metrics match the registry in name, unit, instrument and attributes.
 fn assert_complete(seen: &BTreeMap<String, Seen>) {
     // These members use no TLS and run no jobs.
-    let is_optional =
-        |name: &str| name.starts_with("raft.certificate.") || name.starts_with("raft.job.");
+    let optional = ["raft.certificate.", "raft.job.", "raft.requests."];
+    let is_optional = |name: &str| optional.iter().any(|prefix| name.starts_with(prefix));
     for metric in METRICS.iter().filter(|metric| !is_optional(metric.name)) {
         let found = seen
             .get(metric.name)

@@ -5,7 +5,10 @@ mod deadlines;
 mod handovers;
 mod health;
 mod seeded;
+mod set_up;
 mod start;
+mod staying;
+mod waiting;
 
 use std::collections::BTreeMap;
 use std::future::pending;
@@ -22,6 +25,7 @@ const SECOND: Duration = Duration::from_secs(1);
 const MINUTE: Duration = Duration::from_mins(1);
 /// The length of a task's step, and of the nightly run.
 const LONG: Duration = Duration::from_secs(25);
+const SET_UP: Duration = SECOND;
 /// The longest time without an answer in a handover.
 const HANDOVER_MAX: Duration = Duration::from_millis(500);
 /// The longest time without an answer after a crash: the default lease, and half a second.
@@ -52,6 +56,11 @@ struct State {
     busy_until: Option<Instant>,
     /// The leadership of the nightly run's latest attempt.
     nightly: Option<Leadership>,
+    /// How often the nightly run has begun.
+    nightly_starts: u32,
+    /// The members whose set-up fails or hangs, and each set-up that has begun.
+    broken_set_ups: BTreeMap<NodeId, Database>,
+    set_ups: Vec<NodeId>,
 }
 
 struct Site {
@@ -80,6 +89,19 @@ impl World {
         timeout(SECOND / 2, self.clone().check(lead.node().clone())).await?
     }
 
+    /// Loads the state, which takes `SET_UP`.
+    async fn set_up(self, lead: Leadership) -> Result<(), BoxError> {
+        self.state().set_ups.push(lead.node().clone());
+        sleep(SET_UP).await;
+
+        let fault = self.state().broken_set_ups.get(lead.node()).copied();
+        match fault.unwrap_or_default() {
+            Database::Up => Ok(()),
+            Database::Down => Err("the state is unreadable".into()),
+            Database::Hung => pending().await,
+        }
+    }
+
     /// Calls a model, and stores its answer.
     async fn work_long(&self, lead: &Leadership) -> Result<(), BoxError> {
         self.query(lead).await?;
@@ -93,6 +115,7 @@ impl World {
         let run = move |lead: Leadership, _| {
             let world = world.clone();
             world.state().nightly = Some(lead.clone());
+            world.state().nightly_starts += 1;
             async move {
                 let failures = world.state().failures;
                 if failures > 0 {
@@ -148,13 +171,19 @@ fn no_jobs(_: &World) -> Vec<Job> {
     Vec::new()
 }
 
+fn checked(world: &World, node: &NodeId, elector: &hustings::Elector) -> Requests {
+    let (world, node) = (world.clone(), node.clone());
+    Requests::with_check(elector, move || world.clone().check(node.clone()))
+}
+
+fn with_set_up(world: &World, node: &NodeId, elector: &hustings::Elector) -> Requests {
+    let own = world.clone();
+    checked(world, node, elector).with_set_up(move |lead| own.clone().set_up(lead))
+}
+
 impl Site {
     /// Starts members with a check of their database, and waits until one admits requests.
     async fn start(builder: TestClusterBuilder, jobs: fn(&World) -> Vec<Job>) -> Site {
-        let checked = |world: &World, node: &NodeId, elector: &hustings::Elector| {
-            let (world, node) = (world.clone(), node.clone());
-            Requests::with_check(elector, move || world.clone().check(node.clone()))
-        };
         Site::start_with(builder, jobs, checked).await
     }
 
@@ -179,6 +208,38 @@ impl Site {
 
     fn admit(&self, node: &NodeId) -> Admission {
         self.world.state().requests[node].admit()
+    }
+
+    fn requests(&self, node: &NodeId) -> Requests {
+        self.world.state().requests[node].clone()
+    }
+
+    /// Takes a request that has arrived at `node` to the leader, as a forwarding handler does.
+    async fn route(&self, node: &NodeId, limit: Duration) -> Option<RequestGuard> {
+        let deadline = Instant::now() + limit;
+        let requests = self.requests(node);
+        loop {
+            let leader = match requests.admit_within(deadline - Instant::now()).await {
+                Admission::Here(guard) => return Some(guard),
+                Admission::Elsewhere(address) => NodeId::new(&address["http://".len()..]).unwrap(),
+                Admission::Unavailable => return None,
+            };
+            match self.requests(&leader).admit_within(deadline - Instant::now()).await {
+                Admission::Here(guard) => return Some(guard),
+                _ if Instant::now() >= deadline => return None,
+                _ => sleep(SECOND / 100).await,
+            }
+        }
+    }
+
+    /// Streams an answer of that length on `node`. Returns whether both its writes were admitted.
+    async fn stream(&self, node: &NodeId, length: Duration) -> bool {
+        let _kept = self.requests(node).keep_member();
+        if self.route(node, 10 * SECOND).await.is_none() {
+            return false;
+        }
+        sleep(length).await;
+        self.route(node, 10 * SECOND).await.is_some()
     }
 
     /// Asks every member, and checks that at most one admits the request. A frozen member counts for

@@ -8,7 +8,7 @@ use hustings::status::Status;
 use tokio::time::Instant;
 
 use super::evidence::{blocking, describe, exit_since, is_new_group};
-use super::{Arguments, Step, Stop};
+use super::{Arguments, Step, Stop, requests};
 use crate::cluster::admin::handover::leads;
 
 /// How long TLS errors and rejected queries are tolerated. A starting member may cause a few.
@@ -115,6 +115,10 @@ impl<'a> Gate<'a> {
         }
         if is_new_group(status) {
             return None;
+        }
+
+        if let Some(failure) = requests::failing_check(status).filter(|_| !status.witness) {
+            return Some(format!("{failure} (group {})", status.group));
         }
 
         let own = status.member(&status.node).and_then(|own| own.willingness.as_deref());

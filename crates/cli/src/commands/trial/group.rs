@@ -5,9 +5,10 @@ use std::time::Duration;
 
 use humantime::format_duration;
 use hustings::message::CallError;
-use hustings::status::Status;
+use hustings::status::{OwnRequestsStatus, Status};
 use tokio::time::Instant;
 
+use super::requests::{self, Traffic};
 use super::transfer::{self, Reply, Request};
 use super::{Arguments, Step, Stop, evidence, gate, say};
 use crate::cluster::admin::handover::leads;
@@ -30,6 +31,7 @@ pub(super) struct GroupTrial {
     status: Status,
     /// The jobs that the group ran before the trial.
     declared_before: BTreeSet<String>,
+    requests_before: OwnRequestsStatus,
     /// The jobs of `--run`, each with the id of its order once that is committed.
     runs: BTreeMap<String, Option<String>>,
     request: Option<Request>, // Moves the work to the member on trial, and keeps it there.
@@ -83,6 +85,7 @@ impl GroupTrial {
             began: now,
             first_term: status.term,
             declared_before: declared.map(|job| job.name.clone()).collect(),
+            requests_before: requests::own(&status).cloned().unwrap_or_default(),
             runs: runs.map(|name| (name.clone(), None)).collect(),
             status,
             request: None,
@@ -118,6 +121,13 @@ impl GroupTrial {
             return Ok(Step::Waiting(format!("its work is {state}")));
         }
 
+        if let Some(refusal) = self.status.requests.as_ref().filter(|it| it.state != "admitted")
+            && refusal.state != "paused"
+        {
+            self.working_since = None;
+            return Ok(Step::Waiting(format!("it admits no requests ({})", refusal.state)));
+        }
+
         let watch_end = *self.working_since.get_or_insert_with(Instant::now) + arguments.watch;
         let run = self.drive_runs(arguments).await?;
         if Instant::now() < watch_end {
@@ -140,7 +150,16 @@ impl GroupTrial {
             .or_else(|| {
                 evidence::awaited_progress(&self.status, &self.reply.progressing, watch_end)
             });
+        self.check_traffic(awaited.is_none())?;
         Ok(awaited.map_or(Step::Done, Step::Waiting))
+    }
+
+    fn traffic(&self) -> Option<Traffic<'_>> {
+        Traffic::since(&self.requests_before, &self.status)
+    }
+
+    fn check_traffic(&self, is_last: bool) -> Result<(), Stop> {
+        self.traffic().map_or(Ok(()), |traffic| traffic.check(is_last))
     }
 
     /// Takes this group's status, and stops at a failure that it shows.
@@ -165,6 +184,7 @@ impl GroupTrial {
         if let Some(failure) = evidence::failure_since(&self.status, self.began) {
             return Err(Stop::Failed(failure));
         }
+        self.check_traffic(false)?;
         if std::mem::take(&mut self.was_down) && !is_same_term {
             return Err(process_ended());
         }
@@ -231,6 +251,10 @@ impl GroupTrial {
             return Ok(Step::Waiting(cause.to_owned()));
         }
 
+        // Only a member whose check passes takes over from such a leader.
+        if let Some(failure) = requests::failing_check(&self.status) {
+            return Err(Stop::Failed(failure));
+        }
         match gate::application(&self.status) {
             "ready" => Err(Stop::Undecided(cause.to_owned())),
             _ => Err(Stop::Failed("its application has gone away: read its log".to_owned())),
@@ -310,6 +334,10 @@ impl GroupTrial {
 
         for (result, names) in results {
             say(&format!("{}{result}: {}", self.prefix(), names.join(", ")));
+        }
+
+        if let Some(traffic) = self.traffic() {
+            say(&(self.prefix() + &traffic.summary()));
         }
 
         // A release may pass although it has made a job too slow for its period, for example.

@@ -1,7 +1,9 @@
 //! Every query of the dashboard, the alert rules and the guide finds data in its backend.
 
+use std::time::Duration;
+
 use hustings::Elector;
-use hustings::jobs::{Job, Jobs};
+use hustings::jobs::{Job, Jobs, Requests};
 use hustings::transport::memory::MemoryNetwork;
 use tokio::runtime::Runtime;
 
@@ -94,7 +96,7 @@ fn live_tempo_answers_every_query_of_dashboard_and_guide() {
     }
 }
 
-/// Runs a member with jobs until the result is dropped. It uses the agents' global meter provider.
+/// Runs a member with jobs and one with requests, until the result is dropped. They use the agents' global meter provider.
 fn run_jobs() -> Runtime {
     let jobs = Jobs::new([
         Job::scheduled("report", "@daily", |_, _| async { Ok(()) }),
@@ -103,15 +105,23 @@ fn run_jobs() -> Runtime {
     .expect("valid jobs");
 
     let runtime = Runtime::new().expect("a runtime");
-    runtime.spawn(async move {
-        let name = node(0);
-        let network = MemoryNetwork::new(0);
-        let builder =
-            Elector::builder().cluster("jobs").node(name.as_str()).members([name.as_str()]);
-        let builder = builder.transport(network.transport(&name)).volatile();
-        builder.start().await.expect("it starts").while_leader(|lead| jobs.run(lead)).await
+    runtime.spawn(async move { single("jobs").await.while_leader(|lead| jobs.run(lead)).await });
+
+    // Nobody runs its job, so each request waits in vain.
+    runtime.spawn(async {
+        let requests = Requests::new(&single("requests").await);
+        loop {
+            drop(requests.admit_within(Duration::from_millis(20)).await);
+        }
     });
     runtime
+}
+
+async fn single(cluster: &str) -> Elector {
+    let name = node(0);
+    let builder = Elector::builder().cluster(cluster).node(name.as_str()).members([name.as_str()]);
+    let builder = builder.transport(MemoryNetwork::new(0).transport(&name)).volatile();
+    builder.start().await.expect("it starts")
 }
 
 /// Kills a leader, starts a member with the wrong cluster name, and suspends the second leader, whose

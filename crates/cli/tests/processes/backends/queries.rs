@@ -129,6 +129,11 @@ const PANELS: &[(&str, Expected)] = &[
     ("Disk write latency", Each(0.000_01, 5.0)),
     ("Lease remaining", Sum(0.0, 0.45)),
     ("Driver busy", Each(0.000_01, 0.5)),
+    // From the member with requests in `dashboard.rs`.
+    ("Admissions", Sum(0.1, 1000.0)),
+    ("Wait for admission", Each(0.005, 5.0)),
+    ("Open requests", Sum(0.0, 1.0)),
+    ("Panics in handlers", Sum(0.0, 0.0)),
     // From the workload in `agents.rs`.
     ("Open tasks", Sum(7.0, 7.0)),
     ("Scheduling latency", Each(0.000_1, 60.0)),
@@ -162,8 +167,9 @@ pub(crate) fn is_right(of: &str, values: &[f64]) -> bool {
 
 /// Substitutes the dashboard's variables in a query.
 fn substitute_variables(query: &Value) -> String {
-    let choices = [("$cluster", "demo"), ("$group", "main"), ("$__rate_interval", "1m")];
     let query = query.as_str().expect("a query").to_owned();
+    let cluster = if query.contains("raft_requests_") { "requests" } else { "demo" };
+    let choices = [("$cluster", cluster), ("$group", "main"), ("$__rate_interval", "1m")];
     let query = choices.into_iter().fold(query, |query, (name, value)| query.replace(name, value));
     // `$1` belongs to `label_replace`, and Grafana leaves it alone.
     assert!(!query.replace("$1", "").contains('$'), "a variable that is not known: {query}");

@@ -2,6 +2,10 @@
 
 use std::assert_matches;
 
+use hustings::jobs::Jobs;
+use rand::rngs::StdRng;
+use rand::{RngExt, SeedableRng};
+
 use super::*;
 
 fn working_job(_: &World) -> Vec<Job> {
@@ -10,7 +14,7 @@ fn working_job(_: &World) -> Vec<Job> {
 
 #[tokio::test(start_paused = true)]
 async fn a_leader_without_its_database_hands_over_although_another_job_works() {
-    for (database, limit) in [(Database::Down, 5), (Database::Hung, 10)] {
+    for (database, limit) in [(Database::Down, 5), (Database::Hung, 7)] {
         let site = Site::start(builder(MINUTE), working_job).await;
         let leader = site.server().await;
         let [broken, healthy] = &site.others(&leader)[..] else { unreachable!() };
@@ -48,7 +52,7 @@ async fn a_job_that_hangs_with_the_check_does_not_use_up_the_drain_limit() {
     site.set_database([site.server().await], Database::Hung);
     let gap = site.wait(12 * SECOND).await;
 
-    assert!(gap <= 10 * SECOND, "{gap:?}");
+    assert!(gap <= 7 * SECOND, "{gap:?}");
     assert_eq!(site.conditions(&site.server().await), [""; 0]);
 }
 
@@ -292,4 +296,135 @@ async fn neither_idle_nor_busy_requests_count_as_hung_or_silent() {
     assert_eq!(site.conditions(guard.node()), [""; 0]);
     let age = site.cluster.elector(guard.node()).readiness().work_age_ms;
     assert!(age.is_some_and(|age| age < 5000), "{age:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_request_that_hangs_on_the_database_does_not_delay_the_failover() {
+    // The database fails at each point between two checks.
+    for (offset, database) in (0..8).zip([Database::Hung, Database::Down].into_iter().cycle()) {
+        let site = Site::start(builder(MINUTE), no_jobs).await;
+        sleep(SECOND / 8 * offset).await;
+        let guard = site.guard().await;
+
+        site.set_database([guard.node().clone()], database);
+        let gap = site.wait(Duration::ZERO).await;
+
+        assert!(gap <= SECOND * 27 / 4, "{database:?} after {offset}: {gap:?}");
+        assert!(!guard.holds_lease());
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_slow_check_that_hangs_once_moves_nothing() {
+    let slow = |world: &World, node: &NodeId, elector: &hustings::Elector| {
+        let (world, node) = (world.clone(), node.clone());
+        Requests::with_check(elector, move || {
+            let database = world.state().databases.remove(&node);
+            async move {
+                sleep(if database.is_some() { MINUTE } else { 3 * SECOND }).await;
+                Ok(())
+            }
+        })
+    };
+    let site = Site::start_with(builder(MINUTE), no_jobs, slow).await;
+    let guard = site.guard().await;
+
+    site.set_database([guard.node().clone()], Database::Hung);
+    site.wait(MINUTE).await;
+
+    assert!(guard.is_valid());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_check_that_recovers_calls_off_the_handover_that_waits_for_a_run() {
+    for (database, outage, starts) in
+        [(Database::Down, 4, 1), (Database::Hung, 6, 1), (Database::Down, 60, 2)]
+    {
+        let site = Site::start(builder(10 * SECOND), |world| vec![world.nightly()]).await;
+        let (leader, term) = (site.server().await, site.term());
+        site.order(JobOrder::run("nightly")).await;
+        sleep(SECOND).await;
+
+        site.set_database([leader.clone()], database);
+        let recover = async {
+            sleep(outage * SECOND).await;
+            site.set_database([leader.clone()], Database::Up);
+            sleep(MINUTE).await;
+        };
+        let gap = site.longest_gap(recover).await;
+
+        // The wait and the handover share one drain limit.
+        assert!(gap <= 14 * SECOND, "{database:?} for {outage} s: {gap:?}");
+        assert_eq!(site.world.state().nightly_starts, starts, "{database:?} for {outage} s");
+        assert_eq!(site.term(), term + u64::from(starts - 1));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_leader_that_declares_itself_unfit_does_not_wait_to_begin_its_handover() {
+    let site = Site::start(builder(10 * SECOND), |world| vec![world.nightly()]).await;
+    let leader = site.server().await;
+    site.order(JobOrder::run("nightly")).await;
+    sleep(SECOND).await;
+
+    site.cluster.elector(&leader).set_fit(false, "out of memory").unwrap();
+
+    site.cluster.within(12 * SECOND, site.cluster.leader_other_than(&leader)).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_database_that_is_flaky_for_all_does_not_pass_leadership_round() {
+    let mut moves = 0;
+    for (seed, share) in [(0, 0.5), (1, 0.7), (2, 0.7), (3, 0.8)] {
+        let site = Site::start(builder(MINUTE).seed(seed), no_jobs).await;
+        let (term, mut random) = (site.term(), StdRng::seed_from_u64(seed));
+
+        for _ in 0..1200 {
+            for node in site.cluster.members() {
+                let fails = random.random_bool(share);
+                site.set_database([node], if fails { Database::Down } else { Database::Up });
+            }
+            sleep(SECOND / 4).await;
+        }
+        moves += site.term() - term;
+
+        // The followers can take over again soon afterwards.
+        site.set_database(site.cluster.members(), Database::Up);
+        sleep(12 * SECOND).await;
+        site.set_database([site.server().await], Database::Down);
+        assert!(site.wait(Duration::ZERO).await <= 5 * SECOND);
+    }
+    assert!(moves <= 1, "{moves} moves in 20 minutes");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_second_check_is_refused_but_not_a_further_value_or_a_new_start() {
+    let cluster = TestCluster::builder(1).start(|_| pending()).await.unwrap();
+    let elector = cluster.elector(cluster.leader().await);
+    let passing = || Requests::with_check(&elector, || async { Ok(()) });
+
+    let (before, first, after) = (Requests::new(&elector), passing(), Requests::new(&elector));
+    Jobs::new([first.job()]).unwrap();
+    let second = passing();
+    for requests in [before, first, after, second] {
+        let refusal = Jobs::new([requests.job()]).unwrap_err().to_string();
+        assert!(refusal.contains("second health check"), "{refusal}");
+    }
+
+    Jobs::new([passing().job()]).unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_check_applies_to_the_job_of_any_of_the_members_values() {
+    let plain_first = |world: &World, node: &NodeId, elector: &hustings::Elector| {
+        let plain = Requests::new(elector);
+        drop(checked(world, node, elector));
+        plain
+    };
+    let site = Site::start_with(builder(MINUTE), no_jobs, plain_first).await;
+
+    site.set_database(site.cluster.members(), Database::Down);
+    sleep(2 * SECOND).await;
+
+    assert!(site.ask().is_none());
 }

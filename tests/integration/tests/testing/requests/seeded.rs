@@ -1,5 +1,6 @@
 //! Draws deploys, transfers, crashes, pauses and lost databases for the reference workload, while its
-//! jobs work and fail. Each has a limit for the time without an answer.
+//! jobs work and fail. Each has a limit for the time without an answer, beyond the set-up. Long
+//! answers are open during a deploy or a transfer, and a hung request while a database is lost.
 
 use std::time::SystemTime;
 
@@ -10,6 +11,7 @@ use rand::{RngExt, SeedableRng};
 use super::*;
 
 const DAY: Duration = Duration::from_hours(24);
+const ANSWER: Duration = Duration::from_secs(20);
 const FAULTS_PER_SEED: u32 = 8;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -48,7 +50,7 @@ fn workload(world: &World) -> Vec<Job> {
 #[expect(clippy::print_stdout, reason = "it tells which draw has failed")]
 async fn run(seed: u64, longest: &mut BTreeMap<Fault, Duration>) {
     let mut random = StdRng::seed_from_u64(seed);
-    let site = Site::start(builder(MINUTE).seed(seed), workload).await;
+    let site = Site::start_with(builder(MINUTE).seed(seed), workload, with_set_up).await;
     let mut night: SystemTime = humantime::parse_rfc3339("2026-01-01T02:29:59Z").unwrap();
 
     for round in 0..FAULTS_PER_SEED {
@@ -60,18 +62,25 @@ async fn run(seed: u64, longest: &mut BTreeMap<Fault, Duration>) {
         }
         site.world.state().steps += random.random_range(0..2);
         let gap = site.wait(Duration::from_millis(random.random_range(0..40_000))).await;
-        assert!(gap <= HANDOVER_MAX, "seed {seed}, before round {round}: no answer for {gap:?}");
+        assert!(
+            gap <= HANDOVER_MAX + SET_UP,
+            "seed {seed}, before round {round}: no answer for {gap:?}"
+        );
 
         let fault = *FAULTS.choose(&mut random).unwrap();
         println!("seed {seed}, round {round}: {fault:?}");
         let (gap, limit) = cause(&site, fault).await;
+        let gap = gap.saturating_sub(SET_UP);
         assert!(gap <= limit, "seed {seed}, round {round}, {fault:?}: {gap:?} exceeds {limit:?}");
         longest.entry(fault).and_modify(|it| *it = gap.max(*it)).or_insert(gap);
 
         // A member that has started or recovered needs a moment before it can take over.
         site.set_database(site.cluster.members(), Database::Up);
         let gap = site.wait(7 * SECOND).await;
-        assert!(gap <= HANDOVER_MAX, "seed {seed}, after round {round}: no answer for {gap:?}");
+        assert!(
+            gap <= HANDOVER_MAX + SET_UP,
+            "seed {seed}, after round {round}: no answer for {gap:?}"
+        );
     }
 }
 
@@ -80,11 +89,11 @@ async fn cause(site: &Site, fault: Fault) -> (Duration, Duration) {
     let leader = site.server().await;
     let cluster = &site.cluster;
     match fault {
-        Fault::Deploy => (site.longest_gap(site.deploy(&leader)).await, HANDOVER_MAX),
+        Fault::Deploy => (beside_answers(site, site.deploy(&leader)).await, HANDOVER_MAX),
         Fault::Transfer => {
             // It is refused if the work has failed on the others recently.
             let transfer = async { drop(cluster.elector(&leader).transfer_to(None).await) };
-            (site.longest_gap(transfer).await, HANDOVER_MAX)
+            (beside_answers(site, transfer).await, HANDOVER_MAX)
         }
         Fault::Crash => {
             let gap = site.longest_gap(cluster.kill(&leader)).await;
@@ -94,7 +103,7 @@ async fn cause(site: &Site, fault: Fault) -> (Duration, Duration) {
         Fault::ShortPause => (pause(site, &leader, SECOND * 3 / 2).await, SECOND * 8 / 5),
         Fault::LongPause => (pause(site, &leader, SECOND * 6).await, FAILOVER_MAX),
         Fault::LeaderLosesDatabase => (lose(site, leader, Database::Down).await, SECOND * 5),
-        Fault::LeaderDatabaseHangs => (lose(site, leader, Database::Hung).await, SECOND * 10),
+        Fault::LeaderDatabaseHangs => (lose(site, leader, Database::Hung).await, SECOND * 7),
         Fault::FollowerLosesDatabaseInDeploy => {
             site.set_database(site.others(&leader).pop(), Database::Down);
             let deploy = async {
@@ -108,6 +117,16 @@ async fn cause(site: &Site, fault: Fault) -> (Duration, Duration) {
     }
 }
 
+/// Returns the longest gap during `action`, while each member streams an answer that must be stored.
+async fn beside_answers(site: &Site, action: impl Future<Output = ()>) -> Duration {
+    let [a, b, c] = &site.cluster.members()[..] else { unreachable!() };
+    let all = async {
+        let [a, b, c] = [a, b, c].map(|node| site.stream(node, ANSWER));
+        assert_eq!(tokio::join!(biased; a, b, c, action), (true, true, true, ()));
+    };
+    site.longest_gap(all).await
+}
+
 async fn pause(site: &Site, leader: &NodeId, length: Duration) -> Duration {
     site.cluster.pause(leader, length);
     site.world.state().frozen_until.insert(leader.clone(), Instant::now() + length);
@@ -119,6 +138,7 @@ async fn lose(site: &Site, leader: NodeId, database: Database) -> Duration {
     let busy_until = site.world.state().busy_until;
     let rest = busy_until.map_or(Duration::ZERO, |until| until - Instant::now());
 
+    let _hung_request = site.guard().await;
     site.set_database([leader], database);
     site.wait(Duration::ZERO).await.saturating_sub(rest)
 }

@@ -35,10 +35,14 @@ fn wait_for_answer(prometheus: &Prometheus, query: &str) -> Vec<f64> {
     poll(query, || prometheus.answer(query).filter(|values| values.iter().any(|v| v.is_finite())))
 }
 
-/// The shipped queries about members, each with the name of its panel or alert.
+/// The shipped queries about members of `hustings run`, each with the name of its panel or alert.
 fn member_queries() -> impl Iterator<Item = (String, String)> {
     queries::all().into_iter().filter_map(|query| match query {
-        Query::Metrics { of, text } if text.contains("raft") => Some((of, text)),
+        Query::Metrics { of, text }
+            if text.contains("raft") && !text.contains("raft_requests_") =>
+        {
+            Some((of, text))
+        }
         _ => None,
     })
 }
