@@ -37,6 +37,7 @@ pages! {
     library: "library.md";
     #[cfg(not(doctest))] // Likewise.
     service: "embedding.md";
+    requests: "requests.md";
     #[cfg_attr(doctest, cfg(feature = "otlp"))]
     transports: "transports.md";
     schedules: "jobs.md";

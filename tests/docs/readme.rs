@@ -63,6 +63,24 @@ fn the_transport_in_the_manual_is_the_tested_example() {
 }
 
 #[test]
+fn the_page_on_requests_quotes_the_example() {
+    let example = concat!(
+        include_str!("../../examples/http/src/answers.rs"),
+        include_str!("../../examples/http/src/chats.rs"),
+        include_str!("../../examples/http/src/leader.rs"),
+        include_str!("../../examples/http/src/main.rs"),
+        include_str!("../../examples/http/src/server.rs"),
+    );
+    let unindented = |text: &str| text.lines().map(str::trim).collect::<Vec<_>>().join("\n");
+
+    for rest in include_str!("../../docs/requests.md").split("```rust,ignore").skip(1) {
+        let (block, _) = rest.split_once("```").expect("its end");
+        let is_quoted = unindented(example).contains(&unindented(block.trim()));
+        assert!(is_quoted, "examples/http lacks:{block}");
+    }
+}
+
+#[test]
 fn the_readme_shows_the_required_methods_of_the_transport() {
     let without_spaces = |text: &str| text.replace(char::is_whitespace, "").replace(",)", ")");
     let source = include_str!("../../src/net/transport.rs");

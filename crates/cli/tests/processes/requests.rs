@@ -1,5 +1,5 @@
-//! The example `http`, which answers requests beside its jobs: deploys, a lost database, and a
-//! `work_timeout`.
+//! A service that holds a guard for each whole answer, beside its jobs: deploys, a lost database, and
+//! a `work_timeout`.
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
@@ -14,16 +14,16 @@ use crate::support::process;
 use crate::support::replicas::Service;
 use crate::support::waiting::{PATIENCE, wait_for};
 
-#[path = "../../../../examples"]
-mod examples {
-    /// Shadows `std::format` in the example, so that it runs unchanged on free ports.
+#[path = "../../../../tests/support/programs"]
+mod programs {
+    /// Shadows `std::format` in the program, so that it runs on free ports.
     macro_rules! format {
         ($($arguments:tt)*) => {
             crate::support::replicas::with_free_port(std::format!($($arguments)*))
         };
     }
 
-    pub(super) mod http;
+    pub(super) mod redirecting;
 }
 
 const MEMBER_PORT: usize = 7320;
@@ -32,7 +32,7 @@ const DATABASE: &str = "digests.txt";
 /// The number of words in an answer of 8 s.
 const WORDS: usize = 40;
 
-/// Three processes of the example. Each reaches the shared database through a link of its own.
+/// Three processes of the service. Each reaches the shared database through a link of its own.
 struct Site {
     service: Service,
     storage: tempfile::TempDir,
@@ -46,10 +46,10 @@ struct Answer {
 }
 
 impl Site {
-    /// Returns the site and its first answer. Returns `None` in a child, once the example has ended.
+    /// Returns the site and its first answer. Returns `None` in a child, once the service has ended.
     fn start(variables: &[(&str, &str)]) -> Option<(Site, Answer)> {
         if process::is_child() {
-            examples::http::main().expect("the example succeeds");
+            programs::redirecting::main().expect("the program succeeds");
             return None;
         }
 

@@ -20,7 +20,8 @@ mod examples {
         };
     }
 
-    pub(super) mod http;
+    #[path = "../tests/support/programs/redirecting.rs"]
+    pub(super) mod redirecting;
     pub(super) mod service;
     #[cfg(target_os = "linux")]
     pub(super) mod systemd;
@@ -153,7 +154,7 @@ fn a_service_tells_systemd_when_it_is_ready() {
 #[test]
 fn each_replica_directs_clients_to_the_leader() {
     if process::is_child() {
-        return examples::http::main().expect("the example succeeds");
+        return examples::redirecting::main().expect("the service succeeds");
     }
     let mut service = Service::start(&[7320, 7330], |_| {});
     // The leader answers itself; the others name its address.

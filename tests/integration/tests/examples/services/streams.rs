@@ -1,4 +1,4 @@
-//! The example `http`: what a deploy and a lost lease do to an open answer, and the answer's span.
+//! What a deploy and a lost lease do to an answer that holds its guard, and the answer's span.
 
 mod virtual_time;
 
@@ -13,17 +13,17 @@ use crate::support::waiting::{PATIENCE, wait_for};
 
 const SPAN: &str = "GET /answer/{words}";
 
-/// Three processes of the example, and their collector.
+/// Three processes of the service, and their collector.
 struct Site {
     service: Service,
     collector: Collector,
 }
 
 impl Site {
-    /// Returns `None` in a child, once the example has ended.
+    /// Returns `None` in a child, once the service has ended.
     fn start() -> Option<Site> {
         if process::is_child() {
-            examples::http::main().expect("the example succeeds");
+            examples::redirecting::main().expect("the service succeeds");
             return None;
         }
 
@@ -115,16 +115,4 @@ fn a_lost_lease_ends_an_answer_and_fails_its_span() {
     let rest = std::io::read_to_string(answer).unwrap();
     assert!(rest.contains("event: error") && !rest.contains("event: done"), "{rest}");
     assert!(site.span_linked_to(leader).is_error);
-}
-
-#[test]
-fn the_manual_shows_the_functions_of_the_example() {
-    let example = include_str!("../../../../../examples/http.rs");
-    let manual = include_str!("../../../../../docs/embedding.md");
-
-    for start in ["async fn answer(", "async fn stream("] {
-        let (_, rest) = example.split_once(start).expect("the function");
-        let (function, _) = rest.split_once("\n}\n").expect("its end");
-        assert!(manual.contains(function), "docs/embedding.md should show `{start}`");
-    }
 }

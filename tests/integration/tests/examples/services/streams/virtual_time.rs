@@ -1,4 +1,4 @@
-//! The routes of the example `http` in a `TestCluster`, where a test can time each step.
+//! The routes of the redirecting service in a `TestCluster`, where a test can time each step.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use hustings::testing::TestCluster;
 use tokio::time::{Instant, sleep, timeout};
 use tower_service::Service;
 
-use super::examples::http;
+use super::examples::redirecting;
 use crate::support::waiting::{PATIENCE, until_told};
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -40,7 +40,7 @@ impl Site {
 
     fn ask(&self, node: &NodeId, words: u32) -> impl Future<Output = Response> + use<> {
         let elector = self.cluster.elector(node);
-        let mut routes = http::routes(&elector, &Requests::new(&elector));
+        let mut routes = redirecting::routes(&elector, &Requests::new(&elector));
         let request = Request::get(format!("/answer/{words}?a=b")).body(Body::empty()).unwrap();
         async move { routes.call(request).await.unwrap() }
     }

@@ -1,23 +1,9 @@
-//! An HTTP service whose leader streams the answers and runs a nightly job, as an agent service
-//! does. Followers redirect to the leader.
+//! A test service that uses `Requests` in the simplest way: followers redirect, and a guard is held for
+//! a whole streamed answer. It also runs a nightly job.
 //!
-//! ```text
-//! cargo run --example http -F service 0    # and 1, and 2, in terminals of their own
-//! curl -NL 127.0.0.1:7330/answer/40
-//! ```
-//!
-//! Ports 7330 to 7332 all answer with server-sent events: 40 words in 8 s, and then `done`.
-//!
-//! - Stop the leader during an answer, with Ctrl-C or SIGTERM. The answer finishes before the
-//!   handover. Until then, new requests get 503.
-//! - An answer that outlasts the `drain_limit` of 10 s, or the leader's lease, ends with `error`.
-//! - Start with `DIGEST_SECONDS=30 HUSTINGS_DRAIN_LIMIT=1m`, order a run with
-//!   `hustings job run 127.0.0.1:7320 digest`, and stop the leader. It answers until the run ends.
-//! - The database is the file `data/digests.txt`, or the one that `DATABASE` names. A leader that
-//!   cannot open it hands over.
-//! - Set `OTEL_EXPORTER_OTLP_ENDPOINT`, and the span of each answer links to its leader's election.
-//!
-//! In your own crate, also depend on `tokio-stream`.
+//! The argument is the replica: 0, 1 or 2. `GET /answer/40` answers with server-sent events: 40 words
+//! in 8 s, and then `done`. The job `digest` takes `DIGEST_SECONDS`. The database is the file that
+//! `DATABASE` names, so a test needs no server.
 
 use std::convert::Infallible;
 use std::fs::File;
