@@ -101,6 +101,11 @@ spec:
         - {name: HUSTINGS_STATEFULSET_REMOVE_AFTER, value: 30s}
         - {name: HUSTINGS_DATA, value: /var/lib/planner}
         - {name: HUSTINGS_TLS, value: /etc/planner/tls}
+        # Followers learn this URL from the leader, and can forward requests to it: see docs/requests.md.
+        # It has the pod's IP address, because DNS can give out a replaced pod's old address for 30 s.
+        # With IPv6, write http://[$(POD_IP)]:8000.
+        - {name: POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
+        - {name: HUSTINGS_ADVERTISE, value: "http://$(POD_IP):8000"}
         ports:
         - {name: http, containerPort: 8000}
         - {name: raft, containerPort: 7300}

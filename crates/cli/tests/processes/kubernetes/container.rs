@@ -106,8 +106,7 @@ impl Runtime {
             false => name.to_owned(),
         };
         command.env_clear().env("PATH", PATH).env("HOSTNAME", hostname);
-        let variables = items(&container["env"]).iter();
-        command.envs(variables.map(|it| (text(&it["name"]), text(&it["value"]))));
+        command.envs(variables(container, &ip));
         command.stdin(Stdio::null()).stdout(log.try_clone().expect("a handle")).stderr(log);
 
         let mut child = command.spawn().expect("unshare starts");
@@ -206,4 +205,18 @@ impl Container {
     pub(super) fn succeeded(&mut self) -> Option<bool> {
         self.child.try_wait().expect("a child").map(|status| status.success())
     }
+}
+
+/// The container's variables, with the pod's address and each `$(NAME)` filled in as by the kubelet.
+fn variables<'a>(container: &'a Value, ip: &str) -> Vec<(&'a str, String)> {
+    let mut variables = Vec::<(&str, String)>::new();
+    for variable in items(&container["env"]) {
+        let is_address = variable["valueFrom"]["fieldRef"]["fieldPath"] == "status.podIP";
+        let mut value = if is_address { ip } else { text(&variable["value"]) }.to_owned();
+        for (name, earlier) in &variables {
+            value = value.replace(&format!("$({name})"), earlier);
+        }
+        variables.push((text(&variable["name"]), value));
+    }
+    variables
 }
