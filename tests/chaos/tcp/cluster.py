@@ -5,7 +5,6 @@ import math
 import os
 import random
 import re
-import shutil
 import signal
 import subprocess
 import tempfile
@@ -16,6 +15,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
 
+from certificates import P_256, issue
 from network import Network, address, in_background
 from processes import poll, process_tree, signal_all
 
@@ -26,7 +26,6 @@ PORT = 7300
 SIDECAR_PORT = 7310
 # The work prints what etcd logs when it is elected.
 WORK = ["sh", "-c", "echo became leader at term $HUSTINGS_FENCE pid $$; exec sleep 9999"]
-P_256 = ["ec", "-pkeyopt", "ec_paramgen_curve:P-256"]
 
 
 @dataclass(frozen=True)
@@ -188,21 +187,7 @@ def etcd_command(member: int, urls: Sequence[str], tolerance: int) -> list[str]:
 
 def issue_certificates(folder: Path, members: int, key: Sequence[str]) -> None:
     """Writes the folders n0, n1 and so on, each for a member's `--tls`."""
-
-    def issue(arguments: str) -> None:
-        command = ["openssl", "req", "-x509", "-nodes", "-newkey", *key, *arguments.split()]
-        subprocess.run(command, cwd=folder, check=True, capture_output=True)
-
-    issue("-subj /CN=ca -keyout ca.key -out ca.crt")
-    for member in range(members):
-        name = f"n{member}"
-        (folder / name).mkdir()
-        shutil.copy(folder / "ca.crt", folder / name)
-        issue(
-            f"-subj /CN={name} -CA ca.crt -CAkey ca.key -keyout {name}/tls.key -out {name}/tls.crt "
-            f"-addext subjectAltName=DNS:{name},IP:{address(member)},IP:127.0.0.1 "
-            "-addext basicConstraints=CA:FALSE"
-        )
+    issue(folder, {f"n{member}": address(member) for member in range(members)}, key)
 
 
 def _end_with_process(term: Term, pid: int) -> None:
