@@ -315,8 +315,9 @@ impl Running {
         self.session.on_handover == OnHandover::StopLast
     }
 
-    pub(super) fn is_in_step(&self) -> bool {
-        self.session.is_in_step()
+    /// Whether it is a continuous job, other than that of the requests, and in no task's step.
+    pub(super) fn is_between_steps(&self) -> bool {
+        self.start.due.is_none() && !self.serves_requests() && !self.session.is_in_step()
     }
 
     /// Asks a continuous job to stop, and cancels it unless it has done so by `deadline`.

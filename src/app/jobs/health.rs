@@ -21,6 +21,7 @@ use self::judge::Judge;
 use super::runtime::{EmptyTask, is_runtime_gone};
 use crate::host::clock::{Clock, spawn_isolated};
 use crate::host::panics::{catch_panic, panic_message};
+use crate::host::sync::{Arc, Mutex};
 use crate::member::driver::Handle;
 use crate::member::elector::request_gate::check::{CheckSlot, Health};
 use crate::member::elector::{BoxError, Elector, WorkFailure};
@@ -95,6 +96,7 @@ where
     let supervisor = Supervisor {
         handle: handle.clone(),
         health: slot.health.clone(),
+        late_at: slot.late_at.clone(),
         replaced: slot.replace(),
         calls,
         clock: clock.clone(),
@@ -168,6 +170,7 @@ async fn await_runtime(clock: &Clock) {
 struct Supervisor {
     handle: Handle,
     health: watch::Sender<Health>,
+    late_at: Arc<Mutex<Option<Time>>>,
     replaced: CancellationToken,
     calls: mpsc::Sender<Call>,
     clock: Clock,
@@ -190,12 +193,12 @@ impl Supervisor {
     async fn keep_checking(&self, judge: &mut Judge) {
         let mut last_pass_took = Duration::ZERO;
         loop {
-            // After one hang, the next call needs to take only clearly longer than a healthy one.
-            let limit = match judge.suspects_hang() {
-                true => (last_pass_took * 2).clamp(INTERVAL, TIMEOUT),
-                false => TIMEOUT,
-            };
+            // After one hang, the next call needs only to be late.
+            let late_after = (last_pass_took * 2).clamp(INTERVAL, TIMEOUT);
+            let limit = if judge.suspects_hang() { late_after } else { TIMEOUT };
+
             let began = self.clock.now();
+            *self.late_at.lock() = Some(began + late_after);
             let outcome = self.ask(began + limit).await;
 
             let now = self.clock.now();
@@ -204,6 +207,7 @@ impl Supervisor {
                 last_pass_took = now.since(began);
             }
             judge.record(outcome, now);
+            *self.late_at.lock() = None;
 
             let interval = if has_passed { INTERVAL } else { RETRY_INTERVAL };
             watchdog::until(began + interval, &self.clock).await;

@@ -60,7 +60,7 @@ const SECOND_CHECK: &str = "this member has a second health check: call `Request
 /// has ended. In a handover, it admits them until its other jobs have ended, and then waits for the
 /// open ones. Its `/leader` answers 200 exactly while it admits requests.
 ///
-/// The [guide](crate::guide::service#answer-requests-on-the-leader) has a whole service.
+/// The [guide](crate::guide::requests) has a whole service.
 #[derive(Clone)]
 #[must_use]
 pub struct Requests {

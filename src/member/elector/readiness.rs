@@ -49,7 +49,7 @@ pub struct Readiness {
     /// The leader, as far as this member knows.
     pub leader: Option<NodeId>,
     /// Whether work may act as leader here: [`Elector::leadership`]. In a service with
-    /// [`Requests`](crate::guide::service#answer-requests-on-the-leader), whether it admits them.
+    /// [`Requests`](crate::guide::requests), whether it admits them.
     pub leads: bool,
     /// Whether work runs under its leadership: `no`, `yes`, or `stalled` if the work has reported
     /// no progress for too long

@@ -10,7 +10,7 @@ impl Elector {
     ///
     /// Under `Service::run_jobs`, this is `None` from the start of a handover, although the jobs go
     /// on until the scheduled runs have ended. To serve requests meanwhile, use
-    /// [`Requests`](crate::guide::service#answer-requests-on-the-leader).
+    /// [`Requests`](crate::guide::requests).
     ///
     /// The returned handle does not keep the leadership alive. If several calls work at once, it
     /// ends with the work of the `Service`, or else with the newest of them.

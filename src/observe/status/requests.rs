@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-/// Whether a leader with a [`Requests`](crate::guide::service#answer-requests-on-the-leader) admits
+/// Whether a leader with a [`Requests`](crate::guide::requests) admits
 /// requests, and its *gap*: the present or last time of its term in which it admitted none.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]

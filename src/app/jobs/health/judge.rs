@@ -90,7 +90,7 @@ impl Judge {
             Health::Failing { error, .. } if has_settled || !leads => self.set_unfit(Some(error)),
             Health::Passing if leads && (has_settled || !self.is_flapping) => self.set_unfit(None),
             Health::Passing if now.since(self.since) >= self.recovery_time() => {
-                self.set_unfit(None)
+                self.set_unfit(None);
             }
             _ => {}
         }

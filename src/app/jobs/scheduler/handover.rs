@@ -33,7 +33,8 @@ impl Scheduler<'_> {
     /// Tells the state machine which other members could run the jobs, if it needs to know.
     pub(super) async fn survey_members(&mut self) {
         self.machine.has_willing_member = false;
-        if self.is_stopping() || !self.machine.needs_members(read_clocks(self.lead)) {
+        let now = read_clocks(self.lead);
+        if self.is_stopping() || !(self.machine.needs_members(now) || self.may_check_hang(now)) {
             return;
         }
 
@@ -64,6 +65,10 @@ impl Scheduler<'_> {
         let gate = &self.lead.handle.run_gate;
         let mut holds = gate.begin_admission(now.monotonic);
         holds.extend(wanted.map(|_| Hold::FailingJob));
+        // A run that began now would hang too, use up its attempts, and delay the handover.
+        if self.machine.has_willing_member && self.may_check_hang(now) {
+            holds.push(Hold::Stall);
+        }
         let held_for_move = self.admission_under(&holds, now);
 
         let admission = match self.admission(now) {

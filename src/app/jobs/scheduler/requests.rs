@@ -23,16 +23,19 @@ impl Scheduler<'_> {
     /// Such a job has most likely hung on the same thing, and would use up the drain limit, during
     /// which no member admits requests.
     pub(super) fn stop_hung_jobs(&mut self, now: Now) {
-        let health = self.health.as_ref().map(HealthWatch::latest);
-        if !matches!(health, Some(Health::Failing { is_lasting: true, hangs: true, .. })) {
-            return;
+        let hangs = self.has_check_hung();
+        for running in self.running.values_mut().filter(|it| hangs && it.is_between_steps()) {
+            running.ask_to_stop(now.monotonic + HUNG_STOP_TIME);
         }
+    }
 
-        for running in self.running.values_mut() {
-            if !running.serves_requests() && !running.is_in_step() {
-                running.ask_to_stop(now.monotonic + HUNG_STOP_TIME);
-            }
-        }
+    pub(super) fn may_check_hang(&self, now: Now) -> bool {
+        self.plan.gate.as_ref().is_some_and(|gate| gate.check.lock().may_hang(now.monotonic))
+    }
+
+    fn has_check_hung(&self) -> bool {
+        let health = self.health.as_ref().map(HealthWatch::latest);
+        matches!(health, Some(Health::Failing { is_lasting: true, hangs: true, .. }))
     }
 
     /// In a stop, asks the job to stop once all others have ended, or the drain limit is at hand.
@@ -41,8 +44,11 @@ impl Scheduler<'_> {
             return;
         }
 
+        // Hung jobs and hung requests get their short time side by side.
+        let hangs = self.has_check_hung();
         let mut others = self.running.values().filter(|running| !running.serves_requests());
-        let awaits_others = others.any(|running| running.stuck_since().is_none());
+        let awaits_others =
+            others.any(|it| it.stuck_since().is_none() && !(hangs && it.is_between_steps()));
         if awaits_others && now.monotonic < self.requests_stop_at() {
             return;
         }

@@ -4,6 +4,9 @@
 use tokio::sync::watch;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
+use crate::host::sync::{Arc, Mutex};
+use crate::raft::types::Time;
+
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) enum Health {
     /// The application's first check has not ended.
@@ -26,6 +29,8 @@ pub(crate) struct CheckSlot {
     pub(crate) health: watch::Sender<Health>,
     /// The checks that the application has given. Only the first runs.
     pub(crate) given: usize,
+    /// From when on the call in progress takes clearly longer than a healthy one.
+    pub(crate) late_at: Arc<Mutex<Option<Time>>>,
     /// Ends the running check when it is replaced.
     running: Option<DropGuard>,
 }
@@ -41,6 +46,12 @@ impl CheckSlot {
 
     pub(crate) fn is_running(&self) -> bool {
         self.running.is_some()
+    }
+
+    /// Whether the last call has timed out, or the one in progress is late.
+    pub(crate) fn may_hang(&self, now: Time) -> bool {
+        matches!(*self.health.borrow(), Health::Failing { hangs: true, .. })
+            || self.late_at.lock().is_some_and(|late_at| now >= late_at)
     }
 
     /// Ends the running check, and returns the token that ends the next.

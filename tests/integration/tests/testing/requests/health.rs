@@ -300,18 +300,56 @@ async fn neither_idle_nor_busy_requests_count_as_hung_or_silent() {
 
 #[tokio::test(start_paused = true)]
 async fn a_request_that_hangs_on_the_database_does_not_delay_the_failover() {
-    // The database fails at each point between two checks.
-    for (offset, database) in (0..8).zip([Database::Hung, Database::Down].into_iter().cycle()) {
-        let site = Site::start(builder(MINUTE), no_jobs).await;
+    // A consumer and a frequent job hang on it too.
+    let jobs = |world: &World| {
+        let query = |world: World| move |lead: Leadership| world.clone().check(lead.node().clone());
+        let (consume, run) = (query(world.clone()), query(world.clone()));
+        let consumer = Job::continuous("consumer", move |lead: Leadership| {
+            let consume = consume.clone();
+            async move {
+                loop {
+                    lead.sleep(SECOND).await?;
+                    consume(lead.clone()).await?;
+                }
+            }
+        });
+        vec![
+            consumer,
+            Job::scheduled("frequent", "2s", move |lead, _| run(lead)).timeout(2 * SECOND),
+        ]
+    };
+
+    // The database fails at each point between two checks, and between two runs.
+    for (offset, database) in (0..16).flat_map(|n| [(n, Database::Hung), (n, Database::Down)]) {
+        let site = Site::start(builder(MINUTE), jobs).await;
         sleep(SECOND / 8 * offset).await;
         let guard = site.guard().await;
 
         site.set_database([guard.node().clone()], database);
         let gap = site.wait(Duration::ZERO).await;
 
-        assert!(gap <= SECOND * 27 / 4, "{database:?} after {offset}: {gap:?}");
+        assert!(gap <= SECOND * 69 / 10, "{database:?} after {offset}: {gap:?}");
         assert!(!guard.holds_lease());
+        if database == Database::Hung {
+            sleep(5 * SECOND).await;
+            let jobs = site.cluster.elector(site.server().await).status().await.jobs;
+            let lost = jobs.iter().flat_map(|job| &job.lost);
+            assert_eq!(lost.filter(|it| it.reason == "timed_out").count(), 0, "after {offset}");
+        }
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn jobs_keep_their_schedule_while_the_check_hangs_on_all_members() {
+    let site = Site::start(builder(MINUTE), working_job).await;
+    let leader = site.server().await;
+
+    site.set_database(site.cluster.members(), Database::Hung);
+    sleep(MINUTE).await;
+
+    let jobs = site.cluster.elector(&leader).status().await.jobs;
+    let tick = jobs.iter().find(|job| job.name == "tick").unwrap();
+    assert_eq!((tick.missed, tick.waits_for.as_deref()), (0, Some("due_time")), "{tick:?}");
 }
 
 #[tokio::test(start_paused = true)]
