@@ -81,6 +81,7 @@ pub(crate) enum Remedy {
     LetRunsFinish,
     RepairCheck,
     FinishRequestsSooner,
+    ShortenSetUp,
     UseSchedule,
     AddEvidence,
 }
@@ -146,8 +147,11 @@ impl Fault {
 
     /// Whether it is a leader's own reason to admit no requests.
     pub(crate) fn is_of_requests(&self) -> bool {
-        use Sign::{AwaitedRequests, CheckFailed, RequestsPaused};
-        matches!(self.signs[0], AwaitedRequests { .. } | CheckFailed { .. } | RequestsPaused)
+        use Sign::{AwaitedRequests, CheckFailed, RequestsPaused, SetUpRan};
+        matches!(
+            self.signs[0],
+            AwaitedRequests { .. } | CheckFailed { .. } | RequestsPaused | SetUpRan { .. }
+        )
     }
 
     /// Adds another fault with the same cause.

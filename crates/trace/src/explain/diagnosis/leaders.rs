@@ -62,6 +62,7 @@ fn could_move(history: &History, state: &Health, fault: &Fault) -> bool {
 /// deploy may follow the leader too, but stops each member once.
 fn restarted_leaders(history: &History, episode: &Episode<'_>) -> Option<usize> {
     let mut nodes = Vec::new();
+    let mut processes = BTreeSet::new();
     let is_later = |era: &&Era| era.until.is_none_or(|at| at > episode.until.after(CLOCK_ERROR));
     let eras = history.eras_until(episode.until).iter().rev().skip_while(is_later);
     for era in eras.take(RESTARTS_MAX) {
@@ -70,6 +71,11 @@ fn restarted_leaders(history: &History, episode: &Episode<'_>) -> Option<usize> 
             process.is_some_and(|it| it.is_stopped && it.last.since(era.led_until()) <= NEAR);
         if !has_stopped || era.led_until().since(era.since) > JUST_NOW {
             break;
+        }
+
+        // A process that stays for its answers may lead again, but was shut down only once.
+        if !processes.insert((&era.leader, process.map(|it| it.first))) {
+            return None;
         }
         nodes.push(&era.leader);
 

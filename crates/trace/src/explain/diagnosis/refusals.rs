@@ -1,12 +1,12 @@
 //! Diagnoses why a leader admitted no requests: its check failed, an operator had paused the job,
-//! or a handover waited for the open requests.
+//! a handover waited for the open requests, or its set-up took long.
 
 use std::collections::BTreeSet;
 
 use super::cause::Cause;
 use super::fault::{Fault, Remedy, owned};
 use super::sign::Sign;
-use crate::explain::timeline::{Gap, REFUSAL_MIN, RequestsState};
+use crate::explain::timeline::{Gap, REFUSAL_MIN, RequestsState, Serving};
 
 /// Sums up the times in which a leader's check failed or flapped.
 pub(super) fn check_fault(gap: &Gap) -> Option<Fault> {
@@ -43,4 +43,14 @@ pub(super) fn wait_fault(gap: &Gap) -> Option<Fault> {
     let sign = Sign::AwaitedRequests { node: node.clone(), lasted };
     let fault = Fault::new(Cause::Planned, &[node], longest.from, sign);
     Some(fault.with_remedy(Remedy::FinishRequestsSooner))
+}
+
+pub(super) fn set_up_fault<'h>(refusals: impl Iterator<Item = &'h Serving>) -> Option<Fault> {
+    let set_ups = refusals.filter(|it| it.state == RequestsState::SettingUp);
+    let longest = set_ups.max_by_key(|it| it.lasted())?;
+    let (node, lasted) = (&longest.node, longest.lasted());
+
+    let sign = Sign::SetUpRan { node: node.clone(), lasted };
+    let fault = Fault::new(Cause::Planned, &[node], longest.from, sign);
+    Some(fault.with_remedy(Remedy::ShortenSetUp))
 }

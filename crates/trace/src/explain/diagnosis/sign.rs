@@ -242,6 +242,10 @@ pub(crate) enum Sign {
         node: Name,
         lasted: Duration,
     },
+    SetUpRan {
+        node: Name,
+        lasted: Duration,
+    },
     RequestsPaused,
 
     // Missing evidence.

@@ -14,12 +14,12 @@ use super::diagnose::Findings;
 use super::episode::Episode;
 use super::fault::{Fault, Remedy};
 use super::quorum::shortages;
-use super::refusals::{check_fault, pause_fault, wait_fault};
+use super::refusals::{check_fault, pause_fault, set_up_fault, wait_fault};
 use super::sign::Sign;
 use super::work_causes::{PASSING, failures_of, idleness, last_run, reported_fault};
 use crate::explain::timeline::{
     BACKOFF_MAX, End, Gap, History, Incident, Interval, IntervalKind, Moment, Reason,
-    RequestsState, Run, SILENCE_MAX, Work,
+    RequestsState, Run, SILENCE_MAX, Serving, Work,
 };
 use hustings::internal::conditions::ConditionKind::WorkStalled;
 
@@ -36,6 +36,8 @@ pub(crate) enum Blocker {
     Check,
     /// A handover admitted no more requests, and waited for the open ones.
     OpenRequests,
+    /// The leader ran the set-up of its `Requests`.
+    SetUp,
     /// An operator had paused the job that admits requests.
     Pause,
     /// Too few members recorded anything to say.
@@ -70,6 +72,7 @@ pub(crate) struct Stretches<'h> {
     check: Option<usize>,
     pause: Option<usize>,
     wait: Option<usize>,
+    set_up: Option<usize>,
 }
 
 /// A diagnosed leader change.
@@ -103,6 +106,7 @@ impl<'h> Stretches<'h> {
             check: None,
             pause: None,
             wait: None,
+            set_up: None,
         };
         stretches.errors = failures_of(history, gap, false).map(|fault| stretches.add(fault));
         stretches.stalls = failures_of(history, gap, true).map(|fault| stretches.add(fault));
@@ -110,6 +114,11 @@ impl<'h> Stretches<'h> {
         stretches.check = check_fault(gap).map(|fault| stretches.add(fault));
         stretches.pause = pause_fault(gap).map(|fault| stretches.add(fault));
         stretches.wait = wait_fault(gap).map(|fault| stretches.add(fault));
+
+        // A set-up that ended in a failure has that failure as its fault.
+        let has_not_failed = |it: &&Serving| stretches.failure_at(it.until).is_none();
+        let set_up = set_up_fault(gap.refusals.iter().filter(has_not_failed));
+        stretches.set_up = set_up.map(|fault| stretches.add(fault));
 
         // Other jobs worked meanwhile, so only this job's progress was lacking.
         if gap.job.is_some() {
@@ -330,7 +339,11 @@ impl<'h> Stretches<'h> {
     fn refusal(&self, at: Moment, next: Option<usize>) -> Option<(Blocker, Option<usize>)> {
         let refusals = &self.gap.refusals;
         let refusal = refusals.get(refusals.partition_point(|it| it.until <= at));
-        Some(match refusal.filter(|it| it.from <= at)?.state {
+        let refusal = refusal.filter(|it| it.from <= at)?;
+        Some(match refusal.state {
+            RequestsState::SettingUp => {
+                (Blocker::SetUp, self.failure_at(refusal.until).or(self.set_up))
+            }
             RequestsState::Paused => (Blocker::Pause, self.pause),
             // If a fault forced the handover, its wait is due to that fault.
             RequestsState::Stopping => {
@@ -339,6 +352,13 @@ impl<'h> Stretches<'h> {
             }
             _ => (Blocker::Check, self.check),
         })
+    }
+
+    /// Returns the fault of a failure that happened at `at`.
+    fn failure_at(&self, at: Moment) -> Option<usize> {
+        let is_then = |run: &Run| run.until.since(at).max(at.since(run.until)) < PASSING;
+        let (_, run) = self.gap.failures.iter().find(|(_, run)| is_then(run))?;
+        self.summary_of(run)
     }
 
     /// Returns the fault of the failure that is nearest to `at`.

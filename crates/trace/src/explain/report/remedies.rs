@@ -22,6 +22,8 @@ const SHORTEN_DOWNTIME: &str = "restart one member at a time, and wait for its `
 pub(super) const FINISH_REQUESTS_SOONER: &str = "to shorten a handover's wait for open requests, \
     lower `Requests::finish_within`, which cuts off longer ones, and end long streams when their \
     guard's `lost` returns.";
+const SHORTEN_SET_UP: &str = "find out what the set-up waits for, and shorten it. \
+    Requests wait for it at every change of the leader.";
 const USE_SCHEDULE: &str = "read the work's log if it should keep running, or else declare it \
     as a scheduled job.";
 const ADD_EVIDENCE: &str = "add journals or spans of that time, or check the time: it is read \
@@ -130,6 +132,7 @@ impl Fault {
             Remedy::LetRunsFinish => LET_RUNS_FINISH.to_owned(),
             Remedy::RepairCheck => return advice::repair_check(),
             Remedy::FinishRequestsSooner => FINISH_REQUESTS_SOONER.to_owned(),
+            Remedy::ShortenSetUp => SHORTEN_SET_UP.to_owned(),
             Remedy::UseSchedule => USE_SCHEDULE.to_owned(),
             Remedy::AddEvidence => ADD_EVIDENCE.to_owned(),
             Remedy::WaitUntilReady => WAIT_UNTIL_READY.to_owned(),

@@ -205,6 +205,9 @@ impl Sign {
             Sign::AwaitedRequests { node, lasted } => {
                 format!("{node} waited {} for open requests", spoken(*lasted))
             }
+            Sign::SetUpRan { node, lasted } => {
+                format!("{node} ran its set-up for {}", spoken(*lasted))
+            }
             Sign::RequestsPaused => "an operator paused job requests".to_owned(),
             Sign::NoWorkRecorded => "no record shows why no work ran".to_owned(),
             Sign::WorkFailed(failures) => describe_failures(failures, now),

@@ -21,6 +21,7 @@ impl Blocker {
             Blocker::Progress => "progress",
             Blocker::Check => "check",
             Blocker::OpenRequests => "open_requests",
+            Blocker::SetUp => "set_up",
             Blocker::Pause => "pause",
             Blocker::Unobserved => "unobserved",
         }
@@ -36,6 +37,7 @@ impl Blocker {
             Blocker::Progress => "failing or silent work",
             Blocker::Check => "a failing health check",
             Blocker::OpenRequests => "a handover's wait for open requests",
+            Blocker::SetUp => "the leader's set-up",
             Blocker::Pause => "a paused job",
             Blocker::Unobserved => "unobserved",
         }

@@ -26,6 +26,7 @@ use crate::folding::Samples;
 use crate::moment::Moment;
 use crate::{Clocks, Fact, Name, Offsets, Who};
 use hustings::internal::conditions::ConditionKind;
+use hustings::internal::conditions::REQUESTS_JOB;
 
 /// The merged records of one group, with its leaderships and incidents.
 #[derive(Debug)]
@@ -88,9 +89,14 @@ impl History {
         };
         let (incidents, absent) = incident::find(known);
         let intervals = intervals::divide(known, &incidents);
-        let jobs = failing_jobs(known);
+        let mut jobs = failing_jobs(known);
         let servings = requests::servings(known);
         let work = work::with_requests(&work::timeline(known, &intervals, &jobs), &servings);
+
+        // The leaders record when they admit requests, so that job needs no gaps of its own.
+        for failing in jobs.iter_mut().filter(|it| it.job == REQUESTS_JOB) {
+            failing.others_worked &= servings.is_empty();
+        }
         let gaps = gaps::find(known, &work, &jobs, &servings);
         let mut job_gaps = job_gaps::find(known, jobs);
         let shared_gaps = job_gaps::join(&mut job_gaps);

@@ -113,7 +113,7 @@ impl EraStates<'_> {
     }
 
     fn set(&mut self, at: Moment, state: RequestsState, error: Option<Name>) {
-        use RequestsState::{Ended, Paused, Starting, Stopping};
+        use RequestsState::{Admitted, Ended, Paused, SettingUp, Starting, Stopping};
 
         // Between its election and its job's start, a leader admits nothing either.
         if self.all.is_empty() && self.era.has_own_beginning {
@@ -124,6 +124,7 @@ impl EraStates<'_> {
             Some(last) if last.state == state => last.error = error,
             // Spans of one instant have no order.
             Some(last) if state == Starting && last.from == at => {}
+            Some(last) if state == SettingUp && last.state == Admitted && last.from == at => {}
             Some(last) if last.state == Paused && matches!(state, Stopping | Ended) => {}
             // A new leader shows a pause only in its first sign of life.
             Some(last) if state == Paused && matches!(last.state, Starting | Stopping | Ended) => {
@@ -155,6 +156,11 @@ impl Serving {
 
     /// Whether the leader had a reason of its own to admit no requests, beyond a start or an end.
     pub(crate) fn is_refusal(&self) -> bool {
-        self.is_of_check() || matches!(self.state, RequestsState::Stopping | RequestsState::Paused)
+        match self.state {
+            RequestsState::Stopping | RequestsState::Paused => true,
+            // A brief set-up is a part of the leader change.
+            RequestsState::SettingUp => self.lasted() >= super::REFUSAL_MIN,
+            _ => self.is_of_check(),
+        }
     }
 }

@@ -15,6 +15,8 @@ struct Desk {
     /// The members whose check fails.
     broken: Broken,
     requests: Arc<Mutex<BTreeMap<NodeId, Requests>>>,
+    /// How long the next set-up takes.
+    set_up: Arc<Mutex<Duration>>,
 }
 
 impl Desk {
@@ -27,12 +29,22 @@ impl Desk {
         let broken = Broken::default();
         let requests = Arc::<Mutex<BTreeMap<NodeId, Requests>>>::default();
 
-        let shared = (broken.clone(), requests.clone());
+        let set_up = Arc::<Mutex<Duration>>::default();
+
+        let shared = (broken.clone(), requests.clone(), set_up.clone());
         let jobs = move |node: &NodeId, elector: &hustings::Elector| {
             let (broken, me) = (shared.0.clone(), node.clone());
             let requests = Requests::with_check(elector, move || {
                 let is_broken = broken.lock().unwrap().contains(&me);
                 async move { if is_broken { Err("no database".into()) } else { Ok(()) } }
+            });
+            let set_up = shared.2.clone();
+            let requests = requests.with_set_up(move |_| {
+                let takes = std::mem::take(&mut *set_up.lock().unwrap());
+                async move {
+                    sleep(takes).await;
+                    Ok(())
+                }
             });
             shared.1.lock().unwrap().insert(node.clone(), requests.clone());
             [requests.job(), planner(shared.0.clone())]
@@ -42,7 +54,7 @@ impl Desk {
         let group = Recorded::start_with(3, Some(60 * SECOND), start).await;
         group.cluster.network().shape_all(|link| link.delay = MS..2 * MS);
         sleep(10 * SECOND).await;
-        Desk { group, broken, requests }
+        Desk { group, broken, requests, set_up }
     }
 
     fn set_broken(&self, members: impl IntoIterator<Item = NodeId>) {
@@ -131,6 +143,50 @@ async fn a_handover_that_waits_for_an_open_request_is_an_incident() {
             &review,
             &["HEALTHY", "Incident", "wait for open requests for 20", "finish_within"],
         );
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_slow_set_up_is_named_and_a_hung_one_is_a_failure() {
+    for (seconds, cause, advice) in
+        [(10, "planned", "shorten it"), (100, "work_stalled", "timed out")]
+    {
+        let desk = Desk::start(MS).await;
+        *desk.set_up.lock().unwrap() = seconds * SECOND;
+
+        desk.group.deploy_leader().await;
+        sleep(40 * SECOND).await;
+
+        for review in desk.group.reviews() {
+            assert_eq!(review.to_json()["cause"]["cause"], cause, "{review}");
+            assert_says(&review, &["Blocked by: the leader's set-up", advice]);
+            assert!(!review.advice().contains("one member at a time"), "{review}");
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn members_that_stop_together_and_lead_in_turn_blame_no_probe() {
+    let desk = Desk::start(MS).await;
+    let cluster = &desk.group.cluster;
+    let leader = cluster.leader().await;
+    let mut members = cluster.members();
+    members.sort_by_key(|node| *node != leader);
+
+    // The others are told a moment later, so leadership passes from one to the next.
+    let stop = async |at: usize| {
+        let kept = desk.requests.lock().unwrap()[&members[at]].keep_member();
+        sleep(at as u32 * 300 * MS).await;
+        let answer = async {
+            sleep(2 * SECOND - at as u32 * 300 * MS).await;
+            drop(kept);
+        };
+        tokio::join!(cluster.stop(&members[at]), answer).0.expect("it stops");
+    };
+    tokio::join!(stop(0), stop(1), stop(2));
+
+    for review in desk.group.reviews() {
+        assert!(!review.advice().contains("liveness probe"), "{review}");
     }
 }
 
