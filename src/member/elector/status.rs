@@ -197,6 +197,7 @@ fn work_status(work: &RunningWork, now: Time) -> WorkStatus {
         jobs: work.own_jobs().iter().map(|job| (job.clone(), own_job(work, job, now))).collect(),
         requests: work.read_requests().map(|counts| OwnRequestsStatus {
             admitted: counts.admitted.get(),
+            open: counts.open(),
             panicked: counts.panicked.get(),
             last_panic: counts.last_panic.lock().clone(),
             check_error: counts.check_error.lock().clone(),

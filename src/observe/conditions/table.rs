@@ -46,7 +46,7 @@ pub const REQUESTS_JOB: &str = "requests";
 pub const LOSSES_MAX: usize = 10;
 /// The advice for a condition of that job.
 pub const REQUESTS_ADVICE: &str = "Repair what the error names, such as the way to a database. \
-     Requests are admitted again as soon as the leader's health check passes.";
+     Requests are admitted again as soon as the leader's health check and its set-up pass.";
 
 /// How urgently a condition needs an operator. A later variant is more urgent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -37,6 +37,8 @@ pub struct RequestsStatus {
 pub struct OwnRequestsStatus {
     /// The number of requests that it has admitted.
     pub admitted: u64,
+    /// The number of those that still hold their guard.
+    pub open: u64,
     /// The number of those whose handler panicked while it held the guard.
     pub panicked: u64,
     /// The newest of those panics.

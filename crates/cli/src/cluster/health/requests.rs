@@ -47,6 +47,7 @@ pub(super) fn problem(group: &Group) -> Option<Problem> {
             ("the leader runs its set-up", "wait for it, and run the command again.".into())
         }
         "starting" => ("the leader has not begun to admit them", starting_remedy()),
+        _ if has_failed(status) => ("job requests has failed", advice::repair_check()),
         _ => ("job requests does not run", starting_remedy()),
     };
 
@@ -60,6 +61,10 @@ pub(super) fn problem(group: &Group) -> Option<Problem> {
         blocks_rollout: requests.state != "paused",
         ..problem.with_remedy(&filled_in(group, &remedy))
     })
+}
+
+fn has_failed(status: &Status) -> bool {
+    status.jobs.iter().any(|job| job.name == JOB && job.outcome.as_deref() == Some("failed"))
 }
 
 fn starting_remedy() -> Advice {

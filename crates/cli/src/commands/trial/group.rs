@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use humantime::format_duration;
+use hustings::internal::conditions::REQUESTS_JOB;
 use hustings::message::CallError;
 use hustings::status::{OwnRequestsStatus, Status};
 use tokio::time::Instant;
@@ -319,7 +320,9 @@ impl GroupTrial {
 
         let mut results: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
         for job in &self.status.jobs {
-            if job.declared || self.declared_before.contains(&job.name) {
+            // The requests get a line of their own.
+            let is_of_requests = job.name == REQUESTS_JOB && self.traffic().is_some();
+            if !is_of_requests && (job.declared || self.declared_before.contains(&job.name)) {
                 let result = evidence::job_result(&self.status, job, self.began);
                 results.entry(result).or_default().push(&job.name);
             }

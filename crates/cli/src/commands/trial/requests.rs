@@ -9,6 +9,7 @@ use crate::cluster::survey::survey;
 /// The requests that a member has admitted since its trial began.
 pub(super) struct Traffic<'a> {
     admitted: u64,
+    open: u64,
     panicked: u64,
     last_panic: &'a str,
 }
@@ -19,6 +20,7 @@ impl Traffic<'_> {
         let now = own(status)?;
         Some(Traffic {
             admitted: now.admitted.saturating_sub(before.admitted),
+            open: now.open,
             panicked: now.panicked.saturating_sub(before.panicked),
             last_panic: now.last_panic.as_deref().unwrap_or("read its log"),
         })
@@ -35,13 +37,18 @@ impl Traffic<'_> {
     pub(super) fn summary(&self) -> String {
         match (self.admitted, self.panicked) {
             (0, _) => "not tried: its handlers, because no request arrived".to_owned(),
-            (admitted, 0) => format!("requests admitted without a panic: {admitted}"),
+            (admitted, 0) if self.open >= admitted => {
+                format!("not seen to finish: any of its {admitted} requests")
+            }
+            (admitted, 0) => {
+                format!("requests that ended without a panic: {}", admitted - self.open)
+            }
             _ => format!("warning: {}", self.describe_panics()),
         }
     }
 
     fn describe_panics(&self) -> String {
-        let Traffic { admitted, panicked, last_panic } = self;
+        let Traffic { admitted, panicked, last_panic, .. } = self;
         format!("its handlers panicked in {panicked} of {admitted} requests: {last_panic}")
     }
 }
@@ -65,4 +72,17 @@ pub(super) async fn is_another_fit(client: &AdminClient<'_>, tried: &Status) -> 
         let willingness = other.member(&other.node).and_then(|own| own.willingness.as_deref());
         willingness == Some("willing") && failing_check(other).is_none()
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Traffic;
+
+    #[test]
+    fn only_requests_that_have_ended_speak_for_a_release() {
+        let summary = |open| Traffic { admitted: 3, open, panicked: 0, last_panic: "" }.summary();
+
+        assert_eq!(summary(3), "not seen to finish: any of its 3 requests");
+        assert_eq!(summary(1), "requests that ended without a panic: 2");
+    }
 }

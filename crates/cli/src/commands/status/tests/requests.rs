@@ -47,6 +47,18 @@ fn a_check_that_fails_on_all_members_has_its_error_and_no_harmful_remedy() {
 }
 
 #[test]
+fn a_failed_set_up_is_not_taken_for_a_missing_job() {
+    let text = printed(&survey(|status| {
+        status["requests"] = requests(2, "ended", "setting_up", (7_000, None));
+        let mut job = job("requests");
+        (job["outcome"], job["error"]) = ("failed".into(), "its set-up failed".into());
+        status["jobs"] = json!([job]);
+    }));
+
+    assert!(text.contains("job requests has failed") && !text.contains("Requests::job"), "{text}");
+}
+
+#[test]
 fn a_leader_that_admits_no_requests_is_not_healthy() {
     for (state, part) in [
         ("starting", "has not begun"),
