@@ -45,10 +45,6 @@ pub fn transport(me: &str, secret: &str) -> Result<(ByteTransport, Router), BoxE
 #[tokio::main]
 async fn main() -> Result<(), BoxError> {
     tracing_subscriber::fmt().init();
-    // With this feature, reqwest needs a rustls crypto provider even for plain HTTP.
-    #[cfg(feature = "otlp-tls")]
-    #[allow(deprecated, reason = "rustls deprecates ring, which the feature `tls` promises")]
-    let _ = tokio_rustls::rustls::crypto::ring::default_provider().install_default();
 
     let replica = std::env::args().nth(1).ok_or("which replica: 0, 1 or 2?")?;
     let secret = std::env::var("SECRET").or(Err("set SECRET to the same text on all members"))?;

@@ -120,7 +120,9 @@ pub use spans::{ELECTIONS_PER_MINUTE, Spans, SpansBuilder};
 pub(crate) use stamp::StampedWork;
 #[cfg(feature = "otlp")]
 #[cfg_attr(not(feature = "service"), allow(unused_imports))]
-pub(crate) use {batch::flush_own_providers, otlp::flush_service_exporter, otlp::init_if_needed};
+pub(crate) use {
+    batch::application::flush_own_providers, otlp::flush_service_exporter, otlp::init_if_needed,
+};
 
 /// The `opentelemetry` release that this crate uses. Each release has its own global providers, so
 /// a provider installed through another release is not seen here.

@@ -1,5 +1,6 @@
 """A member records no secret of an error, even if its client masks nothing."""
 
+import gzip
 import json
 import subprocess
 import threading
@@ -24,7 +25,7 @@ def collector():
 
     class Handler(BaseHTTPRequestHandler):
         def do_POST(self):
-            bodies.append(self.rfile.read(int(self.headers["Content-Length"])))
+            bodies.append(gzip.decompress(self.rfile.read(int(self.headers["Content-Length"]))))
             self.send_response(200)
             self.end_headers()
 

@@ -21,6 +21,8 @@ pub(super) mod span {
     pub(in crate::telemetry) const LEADERSHIP: &str = "raft.leadership";
     pub(in crate::telemetry) const TRANSFER: &str = "raft.transfer";
     pub(in crate::telemetry) const TRANSITION: &str = "raft.transition";
+    #[cfg(feature = "otel-sdk")]
+    pub(in crate::telemetry) const INDEX: &str = "raft.index";
     pub(in crate::telemetry) const SNAPSHOT: &str = "raft.snapshot";
     pub(in crate::telemetry) const LINKS: &str = "raft.links";
     pub(in crate::telemetry) const LATE_ANSWERS: &str = "raft.late_answers";

@@ -2,9 +2,9 @@
 
 mod error;
 mod export;
+mod index;
 mod init;
 mod live;
-mod outage;
 mod providers;
 mod settings;
 mod subscriber;

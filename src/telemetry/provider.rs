@@ -11,7 +11,8 @@ use opentelemetry_sdk::trace::{
     TracerProviderBuilder,
 };
 
-use super::batch::{Batcher, has_usage};
+use super::batch::application::Batcher;
+use super::batch::has_usage;
 use super::ids::ChosenIds;
 use super::sampler::PartialSampling;
 use super::{ElectionSampler, stamp};
@@ -23,7 +24,8 @@ use super::{ElectionSampler, stamp};
 /// - Every election is kept. `sampler` decides on your own spans, as in [`ElectionSampler`].
 /// - Elections, job attempts, tasks and model calls are exported after 100 ms, ahead of other
 ///   spans. Those follow `OTEL_BSP_SCHEDULE_DELAY`, `_MAX_QUEUE_SIZE` and `_MAX_EXPORT_BATCH_SIZE`.
-/// - If their export fails, they are sent again once the collector is back.
+/// - Spans wait in a queue of 8 MiB, and are sent again once a failing collector is back. A full
+///   queue drops your own spans first.
 /// - Each span of the leader's work names its election and its job.
 ///
 /// A spawned task or thread belongs to the work if it inherits a span or context, until the work

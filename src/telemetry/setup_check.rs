@@ -236,7 +236,7 @@ fn probe(tracer: &BoxedTracer) -> SpanContext {
 fn exporter_problem(origin: Origin, finding: Finding) -> Option<String> {
     #[cfg(feature = "otel-sdk")]
     if matches!((origin, finding), (Origin::Default | Origin::Global, Finding::Recorded))
-        && let Some(problem) = super::batch::export_problem()
+        && let Some(problem) = super::batch::application::export_problem()
     {
         return Some(problem);
     }

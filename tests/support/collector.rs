@@ -68,7 +68,8 @@ impl Collector {
             .expect("a runtime");
 
         let store = Store::default();
-        let service = TraceServiceServer::new(Receiver { store: store.clone() });
+        let service = TraceServiceServer::new(Receiver { store: store.clone() })
+            .accept_compressed(tonic::codec::CompressionEncoding::Gzip);
         let (sender, address) = mpsc::channel();
         runtime.spawn(async move {
             let incoming =

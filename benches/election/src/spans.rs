@@ -48,7 +48,8 @@ impl Collector {
         let incoming = TcpIncoming::bind("127.0.0.1:0".parse()?)?;
         let endpoint = format!("http://{}", incoming.local_addr()?);
         let spans = Arc::default();
-        let service = TraceServiceServer::new(Receiver(Arc::clone(&spans)));
+        let service = TraceServiceServer::new(Receiver(Arc::clone(&spans)))
+            .accept_compressed(tonic::codec::CompressionEncoding::Gzip);
         runtime.spawn(Server::builder().serve_with_incoming(service, incoming));
         Ok(Collector { endpoint, spans, _runtime: runtime })
     }

@@ -19,8 +19,9 @@ def start_jaeger(folder, page, otlp):
 
 def span(page, trace, name):
     def found():
-        traces = (http_json(page, f"/api/traces/{trace}") or {}).get("data") or []
-        return [it for trace in traces for it in trace["spans"] if name in it["operationName"]]
+        result = (http_json(page, f"/api/v3/traces/{trace}") or {}).get("result", {})
+        scopes = [it for resource in result.get("resourceSpans", []) for it in resource["scopeSpans"]]
+        return [it for scope in scopes for it in scope["spans"] if name in it["name"]]
 
     return wait_for(f"the span {name} in Jaeger", found)[0]
 
@@ -28,11 +29,12 @@ def span(page, trace, name):
 def assert_leads_to_its_election(page, answer):
     step = span(page, answer["trace"], "job.answer")
     span(page, answer["trace"], "answerer")
-    (link,) = [it for it in step["references"] if it["traceID"] != answer["trace"]]
-    election = span(page, link["traceID"], "raft.election.won")
-    tags = {tag["key"]: tag["value"] for tag in election["tags"]}
-    assert election["spanID"] == link["spanID"]
-    assert (tags["raft.term"], tags["raft.node.id"]) == (answer["fence"], answer["node"])
+    (link,) = [it for it in step["links"] if it["traceId"] != answer["trace"]]
+    election = span(page, link["traceId"], "raft.election.won")
+    values = {it["key"]: it["value"] for it in election["attributes"]}
+    assert election["spanId"] == link["spanId"]
+    assert int(values["raft.term"]["intValue"]) == answer["fence"]
+    assert values["raft.node.id"]["stringValue"] == answer["node"]
 
 
 def test_no_job_is_committed_twice_across_a_kill_and_spans_lead_to_their_election(folder):

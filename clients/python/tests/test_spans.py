@@ -1,5 +1,6 @@
 """`lead.span`, compared with what a real member exports."""
 
+import gzip
 import json
 import sys
 import threading
@@ -21,7 +22,7 @@ def collector():
 
     class Handler(BaseHTTPRequestHandler):
         def do_POST(self):
-            body = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
+            body = json.loads(gzip.decompress(self.rfile.read(int(self.headers["Content-Length"]))))
             for resource in body.get("resourceSpans", []):
                 spans.extend(span for scope in resource["scopeSpans"] for span in scope["spans"])
             self.send_response(200)

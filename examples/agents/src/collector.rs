@@ -16,6 +16,7 @@ use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
 use opentelemetry_proto::tonic::trace::v1::Span;
 use prost::Message;
 use tokio::net::TcpListener;
+use tower_http::decompression::RequestDecompressionLayer;
 
 use crate::processes::Processes;
 
@@ -37,6 +38,7 @@ impl Collector {
         let router = Router::new()
             .route("/v1/traces", post(receive_traces))
             .route("/v1/metrics", post(async || StatusCode::OK))
+            .layer(RequestDecompressionLayer::new())
             .with_state(Arc::clone(&received));
         tokio::spawn(async { axum::serve(listener, router).await });
         Ok(Collector { address, received })

@@ -1,16 +1,11 @@
 //! Ranks spans for export. A killed process loses its queue, and the spans of elections, tasks and
 //! paid model calls are the ones that must not be missing.
 
-use std::time::Duration;
-
 use opentelemetry::KeyValue;
 use opentelemetry_sdk::trace::SpanData;
 
 use crate::observe::reports::Alive;
 use crate::telemetry::keys::span;
-
-pub(in crate::telemetry) const URGENT_DELAY: Duration = Duration::from_millis(100);
-pub(in crate::telemetry) const ROUTINE_DELAY: Duration = Duration::from_secs(5);
 
 /// Spans are sent in this order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -56,8 +51,9 @@ impl Priority {
 }
 
 fn is_of_election(name: &str) -> bool {
-    const PREFIXES: [&str; 6] = [
+    const PREFIXES: [&str; 7] = [
         span::ELECTION,
+        span::INDEX,
         span::PRE_VOTE,
         span::VOTE,
         span::ESTABLISH,

@@ -1,44 +1,39 @@
 //! Exports spans and metrics over gRPC or HTTP, from a background thread.
 //!
 //! This file has what spans and metrics share: the type of their destinations, and the runtime.
-//! `export/spans.rs` and `export/metrics.rs` do the sending.
+//! `telemetry/batch` sends the spans through `export/client.rs`, and `export/metrics.rs` the metrics.
 
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, PoisonError, RwLock};
 use std::thread::{self, JoinHandle};
 
+use opentelemetry_sdk::Resource;
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
 use super::settings::{InvalidSetting, Route};
 use crate::host::sync::Mutex;
+use crate::telemetry::batch::outbox::{Outbox, SpanSender};
+use crate::telemetry::batch::reporter::Reporter;
 
 mod channel;
 mod checked_channel;
 mod client;
+mod connect;
 mod metrics;
 mod post;
-mod queue;
 mod refusal;
-mod reporter;
 mod response;
-mod spans;
 mod split;
 #[cfg_attr(not(feature = "otlp-tls-no-provider"), path = "export/no_tls.rs")]
 mod tls;
 
-pub(super) use spans::{Outbox, SpanSender};
-
-use client::Transport;
+use client::{Client, Transport};
 use refusal::Refusal;
-use reporter::Reporter;
 
 /// The instrumentation scope of the exporter's own count of losses.
 pub(super) const OWN_SCOPE: &str = "hustings.exporter";
-
-/// Returns the builder of an HTTP client, with the TLS settings of a route.
-type NewBuilder = Box<dyn Fn() -> reqwest::ClientBuilder + Send + Sync>;
 
 /// The destination of one signal, with its certificates loaded.
 #[derive(Debug)]
@@ -46,7 +41,7 @@ pub(super) struct Destination {
     /// The endpoint, protocol and other settings of this signal.
     pub(super) route: Route,
     /// Logs failed exports, and counts the lost items.
-    pub(super) reporter: Reporter,
+    pub(super) reporter: Arc<Reporter>,
     /// Cancelled when the shutdown begins: metrics then get their last attempt.
     pub(super) closing: CancellationToken,
     /// The number of metric points with delta temporality in exports that are in flight. Unlike
@@ -67,7 +62,7 @@ impl Destination {
         spans: Option<Arc<Destination>>,
     ) -> Result<Arc<Destination>, InvalidSetting> {
         let transport = Transport::of(&route)?;
-        let reporter = Reporter::new(signal, &route);
+        let reporter = Arc::new(Reporter::new(signal, route.subject()));
         let (closing, pending, refusal) = Default::default();
         Ok(Arc::new(Destination { route, reporter, closing, pending, refusal, spans, transport }))
     }
@@ -94,6 +89,21 @@ impl ExportRuntime {
             runtime.shutdown_background();
         })?;
         Ok(ExportRuntime { handle, closed: Arc::default(), stop: Some(stop), thread: Some(thread) })
+    }
+
+    /// Adds a sender to the outbox, whose spans go to `to` under that resource.
+    pub(super) fn sender(
+        &self,
+        outbox: &Arc<Outbox>,
+        to: &Arc<Destination>,
+        resource: Resource,
+    ) -> SpanSender {
+        let (sender, client) = (outbox.sender(), Client::new(to));
+        let delivering = sender.clone();
+        self.handle.spawn(async move {
+            delivering.deliver(|spans| client.spans(&resource, spans)).await;
+        });
+        sender
     }
 }
 

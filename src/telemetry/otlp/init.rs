@@ -196,7 +196,7 @@ pub struct Exporter {
 /// Sets up OTLP export over gRPC or HTTP. It runs on its own thread, and needs no async runtime.
 ///
 /// Reads `OTEL_EXPORTER_OTLP_ENDPOINT`, `_PROTOCOL` (`grpc`, `http/protobuf` or `http/json`),
-/// `_TIMEOUT`, `_HEADERS`, `_COMPRESSION` (`gzip`, `none`), `_CERTIFICATE`,
+/// `_TIMEOUT`, `_HEADERS`, `_COMPRESSION` (`gzip` by default, or `none`), `_CERTIFICATE`,
 /// `_CLIENT_CERTIFICATE`, `_CLIENT_KEY` and `_INSECURE`, whose `_TRACES_` and `_METRICS_` forms
 /// take precedence; `OTEL_SDK_DISABLED`, `OTEL_TRACES_EXPORTER`, `OTEL_METRICS_EXPORTER`,
 /// `OTEL_PROPAGATORS`, `OTEL_SERVICE_NAME`, `OTEL_RESOURCE_ATTRIBUTES`, `OTEL_BSP_*`,
@@ -305,7 +305,7 @@ fn of_services() -> MutexGuard<'static, Option<Exporter>> {
 
 /// Whether the application has called `init` or `tracer_provider`, or has set a global provider.
 fn app_has_tracer_provider() -> bool {
-    Live::exists() || batch::has_own_provider() || setup_check::has_global_provider()
+    Live::exists() || batch::application::has_own_provider() || setup_check::has_global_provider()
 }
 
 fn app_has_meter_provider() -> bool {
@@ -326,7 +326,8 @@ impl Exporter {
 
     /// Returns a builder for one node's spans and metrics. They get their own providers, whose
     /// `service.name` and `service.instance.id` are `<cluster>/<node>`, so a trace viewer shows
-    /// each node as a service. Set `OTEL_SERVICE_NAME` to give all nodes one service name.
+    /// each node as a service. The service `<cluster>/elections` lists the elections of all. Set
+    /// `OTEL_SERVICE_NAME` to have only one service.
     pub fn spans_for(&self, cluster: &str, node: &str) -> SpansBuilder {
         Providers::spans_for(self.providers(), cluster, node)
     }

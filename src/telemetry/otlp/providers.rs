@@ -15,15 +15,17 @@ use opentelemetry_sdk::Resource;
 use opentelemetry_sdk::error::OTelSdkResult;
 use opentelemetry_sdk::metrics::SdkMeterProvider;
 use opentelemetry_sdk::resource::TelemetryResourceDetector;
-use opentelemetry_sdk::trace::SdkTracerProvider;
+use opentelemetry_sdk::trace::{Sampler, SdkTracerProvider, SpanProcessor};
 
 use super::InitError;
-use super::export::{Destination, ExportRuntime, OWN_SCOPE, Outbox, SpanSender};
+use super::export::{Destination, ExportRuntime, OWN_SCOPE};
+use super::index::Indexer;
 use super::settings::{Attributes, Resolved};
 use crate::host::sync::{Arc, Mutex, mpsc};
 use crate::raft::message::Identity;
+use crate::telemetry::batch::outbox::{Outbox, SpanSender};
 use crate::telemetry::spans::{Provider, Spans, SpansBuilder};
-use crate::telemetry::{Metrics, TARGET};
+use crate::telemetry::{ElectionSampler, Metrics, TARGET, provider};
 
 /// How long a shutdown waits for the last spans and metrics to be delivered.
 const SHUTDOWN_LIMIT: Duration = Duration::from_secs(3);
@@ -35,6 +37,9 @@ pub(super) struct Providers {
     nodes: Mutex<Nodes>,
     /// The span queue that all providers share, and the application's tracer provider.
     pub(super) traces: Option<(Arc<Outbox>, SdkTracerProvider)>,
+    spans_to: Option<Arc<Destination>>,
+    /// Shared, so that the members' spans report that the application's are sampled.
+    sampler: ElectionSampler<Sampler>,
     /// The destination of all metrics, and the application's meter provider.
     pub(super) meters: Option<(Arc<Destination>, SdkMeterProvider)>,
     runtime: ExportRuntime,
@@ -45,7 +50,7 @@ pub(super) struct Providers {
 struct Nodes {
     /// Set by the shutdown. No provider is created after it.
     closed: bool,
-    tracers: BTreeMap<(String, String), (SdkTracerProvider, SpanSender)>,
+    tracers: BTreeMap<(String, String), (SdkTracerProvider, Vec<SpanSender>)>,
     meters: BTreeMap<(String, String), SdkMeterProvider>,
 }
 
@@ -71,13 +76,23 @@ impl Providers {
             (Arc::clone(to), provider)
         });
 
-        let traces = traces.map(|to| {
-            let outbox = Outbox::new(to, settings.tracing.clone());
-            let (provider, _) = outbox.provider(&runtime, resource);
-            (outbox, provider)
+        let sampler = ElectionSampler::new(settings.tracing.sampler());
+        let spans_to = traces;
+        let traces = spans_to.as_ref().map(|to| {
+            let outbox = Outbox::new(to.reporter.clone(), settings.tracing.batching.clone());
+            let sender = runtime.sender(&outbox, to, resource.clone());
+            (outbox, tracers(settings, &sampler, sender, resource))
         });
         let (settings, nodes) = (settings.clone(), Mutex::default());
-        Ok(Some(Arc::new(Providers { settings, nodes, traces, meters, runtime })))
+        Ok(Some(Arc::new(Providers {
+            settings,
+            nodes,
+            traces,
+            spans_to,
+            sampler,
+            meters,
+            runtime,
+        })))
     }
 
     /// Returns a builder of `Spans`, the observer that turns a node's events into spans and
@@ -94,8 +109,10 @@ impl Providers {
         let counted = metrics.clone();
         // Called for each incarnation of the node. Dropped spans count in its group's metrics.
         let provider = move |who: &Identity| -> Option<Provider> {
-            let (provider, sender) = providers.as_ref()?.node_tracers(&key)?;
-            sender.set_drop_counter(&who.group, counted.drops(&who.group));
+            let (provider, senders) = providers.as_ref()?.node_tracers(&key)?;
+            for sender in senders {
+                sender.set_drop_counter(&who.group, counted.drops(&who.group));
+            }
             Some(Arc::new(provider))
         };
         let builder = Spans::builder().providers(provider).metrics(metrics);
@@ -162,14 +179,27 @@ impl Providers {
 
     /// The number of spans and metric points lost so far.
     fn lost(&self) -> u64 {
-        let traces = self.traces.iter().map(|(outbox, _)| &outbox.to);
-        traces.chain(self.meters.iter().map(|(to, _)| to)).map(|to| to.reporter.lost()).sum()
+        self.spans_to
+            .iter()
+            .chain(self.meters.iter().map(|(to, _)| to))
+            .map(|to| to.reporter.lost())
+            .sum()
     }
 
-    fn node_tracers(&self, key: &(String, String)) -> Option<(SdkTracerProvider, SpanSender)> {
-        let (outbox, _) = self.traces.as_ref()?;
+    fn node_tracers(&self, key: &(String, String)) -> Option<(SdkTracerProvider, Vec<SpanSender>)> {
+        let ((outbox, _), to) = self.traces.as_ref().zip(self.spans_to.as_ref())?;
         let mut nodes = Some(self.nodes.lock()).filter(|nodes| !nodes.closed)?;
-        let build = || outbox.provider(&self.runtime, self.resource_of(key));
+
+        let build = || {
+            let own = self.runtime.sender(outbox, to, self.resource_of(key));
+            let elections = self.settings.service.of_elections(&key.0, &key.1);
+            let index =
+                elections.map(|it| self.runtime.sender(outbox, to, resource(&self.settings, it)));
+
+            let senders = index.iter().chain([&own]).cloned().collect();
+            let indexer = Indexer::new(own, index);
+            (tracers(&self.settings, &self.sampler, indexer, self.resource_of(key)), senders)
+        };
         Some(nodes.tracers.entry(key.clone()).or_insert_with(build).clone())
     }
 
@@ -183,6 +213,16 @@ impl Providers {
     fn resource_of(&self, (cluster, node): &(String, String)) -> Resource {
         resource(&self.settings, self.settings.service.of_node(cluster, node))
     }
+}
+
+fn tracers(
+    settings: &Resolved,
+    sampler: &ElectionSampler<Sampler>,
+    export: impl SpanProcessor + 'static,
+    resource: Resource,
+) -> SdkTracerProvider {
+    let builder = provider::builder(export, sampler.clone()).with_resource(resource);
+    builder.with_span_limits(settings.tracing.limits()).build()
 }
 
 /// Makes a call on each provider, and returns a channel that tells of each whether it succeeded.

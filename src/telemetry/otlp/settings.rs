@@ -17,6 +17,7 @@ pub(super) mod unread;
 
 pub(super) use credentials::Secret;
 pub(super) use environment::{Environment, InvalidSetting};
+pub(super) use proxy::Proxy;
 pub use proxy::backend_proxy;
 #[cfg(feature = "otlp-tls-no-provider")]
 pub(super) use route::FileSetting;
@@ -207,33 +208,32 @@ impl fmt::Display for Resolved {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match (&self.traces, &self.metrics) {
             (Some(traces), Some(metrics))
-                if traces.endpoint == metrics.endpoint
-                    && traces.to_string() == metrics.to_string() =>
+                if traces.shown == metrics.shown && traces.to_string() == metrics.to_string() =>
             {
-                write!(f, "traces and metrics go to {} ({traces})", traces.endpoint)?;
+                write!(f, "traces and metrics go to {} ({traces})", traces.shown)?;
             }
             (Some(traces), Some(metrics)) if traces.to_string() == metrics.to_string() => {
                 write!(
                     f,
                     "traces go to {}, metrics to {} ({traces})",
-                    traces.endpoint, metrics.endpoint
+                    traces.shown, metrics.shown
                 )?;
             }
             (Some(traces), Some(metrics)) => {
                 write!(
                     f,
                     "traces go to {} ({traces}), metrics to {} ({metrics})",
-                    traces.endpoint, metrics.endpoint
+                    traces.shown, metrics.shown
                 )?;
             }
-            (Some(traces), None) => write!(f, "traces go to {} ({traces})", traces.endpoint)?,
-            (None, Some(metrics)) => write!(f, "metrics go to {} ({metrics})", metrics.endpoint)?,
+            (Some(traces), None) => write!(f, "traces go to {} ({traces})", traces.shown)?,
+            (None, Some(metrics)) => write!(f, "metrics go to {} ({metrics})", metrics.shown)?,
             (None, None) => f.write_str("nothing is exported")?,
         }
 
         write!(f, ", service {}", self.service())?;
         if self.traces.is_some()
-            && let Some(delay) = self.tracing.delay
+            && let Some(delay) = self.tracing.batching.delay
         {
             write!(f, ", traces every {delay} ms")?;
         }

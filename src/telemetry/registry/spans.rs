@@ -399,6 +399,14 @@ const TABLE: &[Span] = {
             &[],
         ),
         span(
+            "raft.index",
+            Internal,
+            "the election's span",
+            "lists an election under the service `<cluster>/elections`; only the built-in exporter adds it, and it names no node",
+            &["raft.election.id", "raft.term", "raft.summary"],
+            &[],
+        ),
+        span(
             "raft.job",
             Internal,
             "",

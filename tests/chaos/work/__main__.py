@@ -35,7 +35,7 @@ def jaeger():
     command = ["jaeger", "--config", "examples/backends/jaeger.yaml"]
 
     with running_process(command, cwd=HERE.parents[2], env=env, stderr=subprocess.DEVNULL):
-        until(lambda: fetch(f"{page}/api/services", timeout=None), "Jaeger")
+        until(lambda: fetch(f"{page}/api/v3/services", timeout=None), "Jaeger")
         yield page, f"http://{env['JAEGER_OTLP_HTTP']}/v1/traces"
 
 

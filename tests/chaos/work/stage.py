@@ -6,6 +6,7 @@ with a socket client. A line of work.log has a time, a member, the id of the run
 """
 
 import contextlib
+import gzip
 import itertools
 import json
 import os
@@ -72,6 +73,8 @@ class Collector(BaseHTTPRequestHandler):
 
     def do_POST(self):
         stage, body = self.server.stage, self.rfile.read(int(self.headers["Content-Length"]))
+        if self.headers["Content-Encoding"] == "gzip":
+            body = gzip.decompress(body)
         with stage.lock, open(stage.dir / "collected", "ab") as file:
             file.write(body.replace(b"\n", b"") + b"\n")
         if stage.jaeger:

@@ -21,7 +21,7 @@ pub fn jaeger() -> (Program, String, [String; 2]) {
         variables(command, all);
     });
 
-    jaeger.ready(&query_http, "/api/services");
+    jaeger.ready(&query_http, "/api/v3/services");
     (jaeger, query_http, [grpc, http].map(|address| format!("http://{address}")))
 }
 

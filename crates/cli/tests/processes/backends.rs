@@ -18,11 +18,12 @@ mod tool;
 use std::collections::BTreeSet;
 
 use crate::processes::member::{NodeCluster, wait_for};
+use crate::support::backends::jaeger as api;
 use crate::support::backends::program::{Program, addresses, config, escaped, get_json, port};
 use crate::support::backends::servers::{jaeger, otelcol, tempo};
 use crate::support::process::find;
 use hustings::internal::registry;
-use read::{Span, of_jaeger, of_otlp, of_tempo, of_zipkin};
+use read::{Span, of_otlp, of_tempo, of_zipkin};
 
 const MEMBERS: [&str; 3] = ["a", "b", "c"];
 
@@ -148,11 +149,7 @@ fn is_emitted(name: &str) -> bool {
 }
 
 fn jaeger_traces(address: &str, service: &str) -> Option<Vec<Vec<Span>>> {
-    let found = get_json(
-        address,
-        &format!("/api/traces?service={service}&operation={WON}&limit=50&lookback=1h"),
-    )?;
-    Some(found["data"].as_array()?.iter().map(of_jaeger).collect())
+    Some(api::search(address, service, Some(WON))?.iter().map(of_otlp).collect())
 }
 
 #[test]
@@ -166,9 +163,17 @@ fn jaeger_shows_each_vote_request_with_its_voter_and_reason() {
     tool::assert_explains(["--jaeger", &address], &first, &second);
 
     // The trace can also be fetched by its id.
-    let by_id =
-        get_json(&address, &format!("/api/traces/{}", root(&second).trace)).expect("the trace");
-    assert!(of_jaeger(&by_id["data"][0]).len() >= second.len());
+    let by_id = api::trace(&address, &root(&second).trace).expect("the trace");
+    assert!(of_otlp(&by_id).len() >= second.len());
+
+    // The service of the elections lists nothing else, and the failover first.
+    wait_for("the failover in the first row", || {
+        let listed =
+            Vec::from_iter(api::search(&address, "demo/elections", None)?.iter().map(of_otlp));
+        let has_election = |trace: &Vec<Span>| trace.iter().any(|span| span.is_a("raft.election"));
+        let mut won = listed.iter().flatten().filter(|span| span.name == WON);
+        (listed.iter().all(has_election) && won.next()?.trace == root(&second).trace).then_some(())
+    });
 
     // The manual's searches name real spans, and those with tags find a trace.
     let won = root(&second);
@@ -178,17 +183,17 @@ fn jaeger_shows_each_vote_request_with_its_voter_and_reason() {
         if tags.is_empty() {
             continue;
         }
-        let operation = operation.map(|name| format!("&operation={name}")).unwrap_or_default();
-        let tags: serde_json::Map<_, _> =
-            tags.into_iter().map(|(key, value)| (key, value.into())).collect();
-        let tags = escaped(&serde_json::Value::from(tags).to_string());
-        wait_for(&format!("an answer to {operation} {tags}"), || {
-            MEMBERS.iter().find_map(|id| {
-                let service = service(id);
-                let search = format!("service={service}{operation}&tags={tags}&lookback=1h");
-                let found = get_json(&address, &format!("/api/traces?{search}"))?;
-                (!found["data"].as_array()?.is_empty()).then_some(())
-            })
+
+        // Early releases of Jaeger 2 cannot search for attributes in v3, so this compares them.
+        let is_found = |span: &serde_json::Value| {
+            let attributes = api::attributes(span);
+            operation.as_ref().is_none_or(|name| span["name"] == **name)
+                && tags.iter().all(|(key, value)| attributes.get(key) == Some(value))
+        };
+        wait_for(&format!("an answer to {operation:?} {tags:?}"), || {
+            let search = |id: &&str| api::search(&address, &service(id), operation.as_deref());
+            let mut traces = MEMBERS.iter().filter_map(search).flatten();
+            traces.any(|trace| api::spans(&trace).any(is_found)).then_some(())
         });
     }
 
@@ -208,14 +213,11 @@ fn jaeger_shows_each_vote_request_with_its_voter_and_reason() {
 }
 
 /// One member's wall clock is 2 s ahead, and Jaeger shows its spans there. If it moved them, it
-/// would also move a frozen member's late vote into the election. The test exports once by gRPC, and once by HTTP with gzip.
+/// would also move a frozen member's late vote into the election. The test exports once by gRPC, and once by HTTP.
 #[test]
 #[ignore = "needs jaeger"]
 fn jaeger_keeps_the_times_that_the_members_recorded() {
-    let http = [
-        ("OTEL_EXPORTER_OTLP_PROTOCOL", "http/protobuf"),
-        ("OTEL_EXPORTER_OTLP_COMPRESSION", "gzip"),
-    ];
+    let http = [("OTEL_EXPORTER_OTLP_PROTOCOL", "http/protobuf")];
     for (protocol, (ahead, variables)) in [("a", &[][..]), ("b", &http)].into_iter().enumerate() {
         // Both clusters have the same service names, so a shared Jaeger would mix their elections.
         let (_jaeger, address, endpoints) = jaeger();

@@ -12,7 +12,7 @@ use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use serde_json::Value;
 
-use crate::support::backends::program::{escaped, get_json};
+use crate::support::backends::jaeger::{self as api, attributes, list};
 use crate::support::backends::servers::jaeger;
 use crate::support::process;
 use crate::support::proxy::Cut;
@@ -39,7 +39,7 @@ fn audit(provider: member::Provider) {
     if process::is_child() {
         return member::run(provider).expect("the member runs");
     }
-    let (_jaeger, query, [_, endpoint]) = jaeger();
+    let (_jaeger, query, [endpoint, _]) = jaeger();
     let mut cluster = AuditedCluster::new(endpoint);
     let mut random = StdRng::seed_from_u64(0);
 
@@ -96,42 +96,31 @@ fn stage_faults(cluster: &mut AuditedCluster, random: &mut StdRng) {
 /// Returns every span in Jaeger, once.
 fn download(query: &str) -> Vec<Span> {
     let mut spans = BTreeMap::new();
-    for service in list(&get_json(query, "/api/services").expect("services")["data"]) {
-        let path = format!("/api/traces?limit=50000&service={}", escaped(&text(service)));
-        for trace in list(&get_json(query, &path).expect("traces")["data"]) {
-            spans.extend(list(&trace["spans"]).map(convert).map(|span| (span.id, span)));
+    for service in api::services(query).expect("services") {
+        for trace in api::search(query, &service, None).expect("traces") {
+            spans.extend(api::spans(&trace).map(convert).map(|span| (span.id, span)));
         }
     }
-    spans.into_values().filter(|span| span.name.starts_with("raft.")).collect()
+
+    // The index only lists an election. It has no event and no member.
+    let is_of_member = |span: &Span| span.name.starts_with("raft.") && span.name != "raft.index";
+    spans.into_values().filter(is_of_member).collect()
 }
 
 fn convert(span: &Value) -> Span {
-    let id = |hex: &Value| u128::from_str_radix(&text(hex), 16).expect("an id");
-    let pairs = |tags: &Value| {
-        BTreeMap::from_iter(list(tags).map(|tag| (text(&tag["key"]), text(&tag["value"]))))
-    };
-    let event = |log: &Value| {
-        let fields = pairs(&log["fields"]);
-        Some((fields.get("event")?.clone(), fields.get("raft.event.sequence")?.parse().ok()?))
+    let id = |hex: &Value| u128::from_str_radix(hex.as_str().unwrap_or("0"), 16).unwrap_or(0);
+    let event = |event: &Value| {
+        let sequence = attributes(event).get("raft.event.sequence")?.parse().ok()?;
+        Some((event["name"].as_str()?.to_owned(), sequence))
     };
 
-    let (parents, links): (Vec<_>, Vec<_>) =
-        list(&span["references"]).partition(|it| it["refType"] == "CHILD_OF");
     Span {
-        name: text(&span["operationName"]),
-        trace: id(&span["traceID"]),
-        id: id(&span["spanID"]) as u64,
-        parent: parents.first().map_or(0, |parent| id(&parent["spanID"]) as u64),
-        attributes: pairs(&span["tags"]),
-        events: list(&span["logs"]).filter_map(event).collect(),
-        links: links.iter().map(|link| id(&link["traceID"])).collect(),
+        name: span["name"].as_str().expect("a name").to_owned(),
+        trace: id(&span["traceId"]),
+        id: id(&span["spanId"]) as u64,
+        parent: id(&span["parentSpanId"]) as u64,
+        attributes: attributes(span),
+        events: list(&span["events"]).filter_map(event).collect(),
+        links: list(&span["links"]).map(|link| id(&link["traceId"])).collect(),
     }
-}
-
-fn list(value: &Value) -> impl Iterator<Item = &Value> {
-    value.as_array().into_iter().flatten()
-}
-
-fn text(value: &Value) -> String {
-    value.as_str().map_or_else(|| value.to_string(), str::to_owned)
 }

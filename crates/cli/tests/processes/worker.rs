@@ -10,7 +10,8 @@ use rustix::process::Signal;
 use serde_json::Value;
 
 use super::run_faults::processes::{NODES, Supervisor};
-use crate::support::backends::program::{addresses, get_json};
+use crate::support::backends::jaeger::{self as api, attributes};
+use crate::support::backends::program::addresses;
 use crate::support::backends::servers::jaeger;
 use crate::support::process::find;
 use crate::support::waiting::{poll, wait_for};
@@ -98,26 +99,19 @@ fn reports(database: &Path) -> Vec<Report> {
 /// Follows the link of the report's span, as a reader would in Jaeger.
 fn assert_links_to_its_election(query_address: &str, report: &Report) {
     let write = span(query_address, &report.trace, "report.write");
-    assert_eq!(tag(&write, "raft.fence"), report.fence, "{write}");
-    let references = write["references"].as_array().unwrap();
-    let link = references.iter().find(|reference| reference["traceID"] != report.trace);
+    assert_eq!(attributes(&write)["raft.fence"], report.fence.to_string(), "{write}");
+    let link = api::list(&write["links"]).find(|link| link["traceId"] != report.trace);
     let link = link.unwrap_or_else(|| panic!("no link in {write}"));
 
-    let election = span(query_address, link["traceID"].as_str().unwrap(), "raft.election.won");
-    assert_eq!(election["spanID"], link["spanID"], "{election}");
-    assert_eq!(tag(&election, "raft.term"), report.fence, "{election}");
-    assert_eq!(tag(&election, "raft.node.id"), &report.node, "{election}");
+    let election = span(query_address, link["traceId"].as_str().unwrap(), "raft.election.won");
+    assert_eq!(election["spanId"], link["spanId"], "{election}");
+    assert_eq!(attributes(&election)["raft.term"], report.fence.to_string(), "{election}");
+    assert_eq!(attributes(&election)["raft.node.id"], report.node, "{election}");
 }
 
 fn span(query_address: &str, trace: &str, name: &str) -> Value {
     poll(&format!("span {name} of trace {trace} in Jaeger"), || {
-        let found = get_json(query_address, &format!("/api/traces/{trace}"))?;
-        let spans = found["data"][0]["spans"].as_array()?;
-        spans.iter().find(|span| span["operationName"] == name).cloned()
+        let found = api::trace(query_address, trace)?;
+        api::spans(&found).find(|span| span["name"] == name).cloned()
     })
-}
-
-fn tag<'a>(span: &'a Value, key: &str) -> &'a Value {
-    let tags = span["tags"].as_array().unwrap();
-    tags.iter().find(|tag| tag["key"] == key).map_or(&Value::Null, |tag| &tag["value"])
 }

@@ -5,7 +5,7 @@ use std::process::Command;
 
 use crate::support::backends::program::{escaped, get, get_json};
 use crate::support::backends::prometheus::Prometheus;
-use crate::support::backends::servers;
+use crate::support::backends::{jaeger, servers};
 use hustings_trace::Reader;
 use hustings_trace::agents::{Act, Cascades, Kind, Request, requests};
 
@@ -20,6 +20,10 @@ fn delegate(endpoint: &str) {
 
 fn run_quietly(program: &mut Command) {
     super::programs::run_alone(program.env("RUST_LOG", "off"));
+}
+
+fn read_all(traces: &[impl ToString]) -> Vec<Act> {
+    read(Vec::from_iter(traces.iter().map(ToString::to_string)).join("\n").as_bytes())
 }
 
 fn read(answer: &[u8]) -> Vec<Act> {
@@ -50,24 +54,21 @@ fn jaeger_shows_one_trace_for_a_task_with_two_leaders() {
     delegate(&endpoint);
     let request = wait_for("a task with two leaders", || {
         (0..3).find_map(|index| {
-            let search =
-                format!("service=orchestrator-{index}&operation=task.resume&limit=50&lookback=1h");
-            let acts = read(&get(&query_address, &format!("/api/traces?{search}"))?);
+            let service = format!("orchestrator-{index}");
+            let acts = read_all(&jaeger::search(&query_address, &service, Some("task.resume"))?);
             requests(&acts).into_iter().find(is_complete_and_resumed)
         })
     });
     assert_shows_failover(&request);
 
     // A click leads from the task to the election that allowed it.
-    let trace = get_json(&query_address, &format!("/api/traces/{:032x}", request.trace))
-        .expect("the trace");
-    let spans = trace["data"][0]["spans"].as_array().expect("spans");
-    let tags = spans.iter().flat_map(|span| span["tags"].as_array().into_iter().flatten());
-    let election = tags.into_iter().find(|tag| tag["key"] == "raft.link.authorized_by");
-    let election = election.and_then(|tag| tag["value"].as_str()).expect("a link");
+    let trace =
+        jaeger::trace(&query_address, &format!("{:032x}", request.trace)).expect("the trace");
+    let link = |span| jaeger::attributes(span).remove("raft.link.authorized_by");
+    let election = jaeger::spans(&trace).find_map(link).expect("a link");
     wait_for("the election", || {
-        let found = get(&query_address, &format!("/api/traces/{election}"))?;
-        String::from_utf8_lossy(&found).contains("raft.election.won").then_some(())
+        let found = jaeger::trace(&query_address, &election)?;
+        jaeger::spans(&found).any(|span| span["name"] == "raft.election.won").then_some(())
     });
 }
 
@@ -95,10 +96,8 @@ fn jaeger_has_the_counts_of_the_ledger_and_the_model() {
     ];
     let count = |acts: &[Act], kind| acts.iter().filter(|act| act.kind == kind).count();
     let acts = wait_for("all spans", || {
-        let search = |index| {
-            get(&query_address, &format!("/api/traces?service=orchestrator-{index}&limit=999"))
-        };
-        let acts = read(&(0..3).map(search).collect::<Option<Vec<_>>>()?.join(&b'\n'));
+        let search = |index| jaeger::search(&query_address, &format!("orchestrator-{index}"), None);
+        let acts = read_all(&(0..3).map(search).collect::<Option<Vec<_>>>()?.concat());
         let is_complete = expected_counts.iter().all(|&(kind, least)| count(&acts, kind) >= least);
         is_complete.then_some(acts)
     });

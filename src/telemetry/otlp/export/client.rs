@@ -1,7 +1,8 @@
 //! Makes one export attempt over gRPC or HTTP, and returns the collector's response.
-//! `opentelemetry-otlp` reports neither a partial success nor whether a failure may be retried. For
-//! HTTP, it has a hook for that (`post.rs`). It has none for gRPC, so this module calls the
-//! generated gRPC clients directly.
+//!
+//! The exporters of `opentelemetry-otlp` report neither a partial success nor whether a failure may be
+//! retried. And each of their features changes the default protocol of the application's own
+//! exporters. So this module sends OTLP's generated messages itself.
 
 use opentelemetry_proto::tonic::collector::metrics::v1::ExportMetricsServiceRequest;
 use opentelemetry_proto::tonic::collector::metrics::v1::metrics_service_client::MetricsServiceClient;
@@ -17,11 +18,13 @@ use tonic::transport::Channel;
 
 use super::channel::Dial;
 use super::checked_channel::CheckedChannel;
-use super::post::{Connector, Post};
-use super::response::{Accepted, ExportResult, Failure, FailureKind, of_grpc};
+use super::connect::{Connector, Link};
+use super::post;
+use super::response::of_grpc;
 use super::split::split;
 use super::{Destination, tls};
 use crate::host::sync::{Arc, Mutex};
+use crate::telemetry::batch::outcome::{Accepted, ExportResult, Failure, FailureKind};
 use crate::telemetry::otlp::settings::{InvalidSetting, Protocol, Route, Secret};
 
 #[derive(Debug)]
@@ -67,7 +70,7 @@ pub(super) struct Client {
 #[derive(Default)]
 struct Connection {
     grpc: Option<Channel>,
-    http: Option<reqwest::Client>,
+    http: Option<Link>,
 }
 
 impl Client {
@@ -76,13 +79,12 @@ impl Client {
     }
 
     pub(super) async fn spans(&self, resource: &Resource, spans: Vec<SpanData>) -> ExportResult {
-        self.attempt(async {
-            match &self.to.transport {
-                Transport::Grpc(dial) => self.spans_by_grpc(&dial.0, resource, spans).await,
-                Transport::Http(connector) => self.post(&connector.0)?.spans(resource, spans).await,
-            }
-        })
-        .await
+        let resource_spans = group_spans_by_resource_and_scope(spans, &resource.into());
+        let request = ExportTraceServiceRequest { resource_spans };
+        match &self.to.transport {
+            Transport::Grpc(dial) => self.attempt(self.spans_by_grpc(&dial.0, request)).await,
+            Transport::Http(connector) => self.attempt(self.post(&connector.0, &request)).await,
+        }
     }
 
     /// Sends the part of `metrics` that earlier attempts have not `delivered`.
@@ -99,25 +101,19 @@ impl Client {
                 Ok(std::mem::take(&mut delivered.accepted))
             }
             Transport::Http(connector) => {
-                self.attempt(self.post(&connector.0)?.metrics(metrics)).await
+                let request = ExportMetricsServiceRequest::from(metrics);
+                self.attempt(self.post(&connector.0, &request)).await
             }
         }
     }
 
-    async fn spans_by_grpc(
-        &self,
-        dial: &Dial,
-        resource: &Resource,
-        spans: Vec<SpanData>,
-    ) -> ExportResult {
+    async fn spans_by_grpc(&self, dial: &Dial, request: ExportTraceServiceRequest) -> ExportResult {
         let mut client = TraceServiceClient::new(self.channel(dial));
         if self.to.route.gzip {
             client = client.send_compressed(Gzip).accept_compressed(Gzip);
         }
 
-        let resource_spans = group_spans_by_resource_and_scope(spans, &resource.into());
-        let request = self.request(ExportTraceServiceRequest { resource_spans });
-        let response = client.export(request).await.map_err(|e| of_grpc(&e))?;
+        let response = client.export(self.request(request)).await.map_err(|e| of_grpc(&e))?;
         let partial = response.into_inner().partial_success.unwrap_or_default();
         Ok(Accepted::partly(partial.rejected_spans, partial.error_message))
     }
@@ -158,13 +154,15 @@ impl Client {
         CheckedChannel(self.connection.lock().0.grpc.get_or_insert_with(dial).clone())
     }
 
-    fn post(&self, connector: &Connector) -> Result<Post, Failure> {
-        let kept = &mut self.connection.lock().0.http;
-        let client = match kept {
-            Some(client) => client,
-            None => kept.insert(connector.client().map_err(|e| Failure::of_transport(&e))?),
-        };
-        Ok(Post::new(client.clone(), &self.to.route))
+    async fn post(&self, connector: &Connector, message: &impl post::Message) -> ExportResult {
+        let request = post::request(&self.to.route, message)?;
+
+        let kept = self.connection.lock().0.http.take();
+        let mut link =
+            connector.link(kept).await.map_err(|error| Failure::of_transport(&*error))?;
+        let result = post::send(&mut link, request).await;
+        self.connection.lock().0.http = Some(link);
+        result
     }
 
     fn request<T>(&self, message: T) -> tonic::Request<T> {

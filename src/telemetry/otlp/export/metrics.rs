@@ -18,9 +18,9 @@ use opentelemetry_sdk::metrics::{PeriodicReader, SdkMeterProvider, Temporality};
 use tokio::runtime::Handle;
 
 use super::client::{Client, Delivered};
-use super::response::{ExportResult, Failure, FailureKind, backoff};
 use super::{Destination, ExportRuntime, OWN_SCOPE};
 use crate::host::sync::{Arc, Mutex, PoisonError, RwLock};
+use crate::telemetry::batch::outcome::{ExportResult, Failure, FailureKind, backoff};
 use crate::telemetry::metrics::view;
 use crate::telemetry::otlp::settings::Resolved;
 

@@ -2,18 +2,28 @@
 
 use std::error::Error;
 
-use super::NewBuilder;
-use super::channel::{self, Dial};
+use http::Uri;
+use tonic::codegen::StdError;
+
+use super::channel::{self, Dial, Stream};
 use crate::telemetry::otlp::settings::{InvalidSetting, Route};
+
+pub(super) enum Tls {}
+
+impl Tls {
+    pub(super) async fn connect(&self, _: &Uri, _: Stream) -> Result<Stream, StdError> {
+        match *self {}
+    }
+}
 
 pub(super) fn grpc(route: &Route) -> Result<Dial, InvalidSetting> {
     require_plaintext(route)?;
     channel::plaintext(route)
 }
 
-pub(super) fn http(route: &Route) -> Result<NewBuilder, InvalidSetting> {
+pub(super) fn http(route: &Route) -> Result<Option<Tls>, InvalidSetting> {
     require_plaintext(route)?;
-    Ok(Box::new(reqwest::Client::builder))
+    Ok(None)
 }
 
 pub(super) fn explain_failure(_: &(dyn Error + 'static)) -> Option<String> {

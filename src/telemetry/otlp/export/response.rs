@@ -1,5 +1,5 @@
 //! Classifies an OpenTelemetry collector's HTTP or gRPC response to an export, as OTLP specifies:
-//! accepted (perhaps in part), worth a retry, or failed for good. Also computes the retry backoff.
+//! accepted (perhaps in part), worth a retry, or failed for good.
 
 use std::error::Error;
 use std::time::{Duration, SystemTime};
@@ -15,41 +15,10 @@ use tonic_types::StatusExt as _;
 
 use super::tls::explain_failure;
 use crate::host::error_text::with_causes;
+use crate::telemetry::batch::outcome::{Accepted, ExportResult, Failure, FailureKind};
 
 /// The cap on the retry delay that a collector requests (HTTP `Retry-After`, gRPC `RetryInfo`).
 const THROTTLE_MAX: Duration = Duration::from_mins(10);
-
-/// A request that the collector accepted, perhaps in part.
-#[derive(Debug, Default, PartialEq, Eq)]
-pub(super) struct Accepted {
-    /// The number of spans or data points that the collector discarded.
-    pub(super) rejected: u64,
-    /// The collector's explanation or warning; may be empty.
-    pub(super) message: String,
-}
-
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{reason}")]
-pub(super) struct Failure {
-    pub(super) kind: FailureKind,
-    pub(super) reason: String,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum FailureKind {
-    /// The request may be sent again after this delay, which is zero if the collector named none.
-    Retryable(Duration),
-    /// No response arrived in time. The request may be sent again.
-    Timeout,
-    /// The request exceeds the collector's size limit. A smaller batch may be accepted.
-    TooLarge,
-    /// The collector has no such service or path.
-    NotFound,
-    /// Any other failure. The request is not sent again.
-    Permanent,
-}
-
-pub(super) type ExportResult = Result<Accepted, Failure>;
 
 impl Accepted {
     pub(super) fn partly(rejected: i64, message: String) -> Accepted {
@@ -118,7 +87,7 @@ pub(super) fn of_http(response: &http::Response<Bytes>) -> ExportResult {
 
 fn kind_of_http_error(status: StatusCode, headers: &HeaderMap) -> FailureKind {
     match status.as_u16() {
-        429 | 502..=504 => FailureKind::Retryable(retry_after(headers).unwrap_or_default()),
+        408 | 429 | 502..=504 => FailureKind::Retryable(retry_after(headers).unwrap_or_default()),
         413 => FailureKind::TooLarge,
         404 | 405 | 501 => FailureKind::NotFound,
         _ => FailureKind::Permanent,
@@ -207,13 +176,6 @@ fn says_too_large(message: &str) -> bool {
     ["larger than max", "too large", "exceeds maximum"].iter().any(|text| message.contains(text))
 }
 
-/// The pause before the next attempt, after `failures` in a row: 100 ms, doubling up to 5 s, less a
-/// random part so that members do not retry in step.
-pub(super) fn backoff(failures: u32) -> Duration {
-    let pause = Duration::from_millis(100 << failures.saturating_sub(1).min(6));
-    pause.min(Duration::from_secs(5)).mul_f64(rand::random_range(0.75..=1.0))
-}
-
 #[cfg(test)]
 mod tests {
     use tonic_types::ErrorDetails;
@@ -226,12 +188,12 @@ mod tests {
     }
 
     #[test]
-    fn only_four_http_statuses_are_retried() {
+    fn only_five_http_statuses_are_retried() {
         let wait = FailureKind::Retryable(Duration::from_secs(7));
         let retried = |status: &u16| {
             http(*status, ("retry-after", "7"), "").is_err_and(|failure| failure.kind == wait)
         };
-        assert_eq!((200..600).filter(retried).collect::<Vec<_>>(), [429, 502, 503, 504]);
+        assert_eq!((200..600).filter(retried).collect::<Vec<_>>(), [408, 429, 502, 503, 504]);
         let date = httpdate::fmt_http_date(SystemTime::now() + Duration::from_hours(24));
         let throttled = http(503, ("retry-after", &date), "");
         assert_eq!(throttled.unwrap_err().kind, FailureKind::Retryable(THROTTLE_MAX));

@@ -5,12 +5,13 @@ use std::fmt;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use http::header::AUTHORIZATION;
-use http::{HeaderMap, HeaderName, HeaderValue};
+use http::{HeaderMap, HeaderName, HeaderValue, Uri};
 use percent_encoding::percent_decode_str;
 
 use super::environment::Environment;
 use super::signal::Signal;
 use crate::host::secrets::Secrets;
+use crate::raft::types::passwords::redacted;
 
 /// A value that `Debug` does not show.
 #[derive(Clone, PartialEq, Eq)]
@@ -53,12 +54,16 @@ pub(super) fn headers(
             ));
             return headers;
         }
-        let colon = if userinfo.contains(':') { "" } else { ":" };
-        let pair: Vec<u8> = percent_decode_str(userinfo).chain(colon.bytes()).collect();
-        let basic = sensitive(format!("Basic {}", STANDARD.encode(pair)).as_bytes());
-        headers.extend(basic.map(|value| (AUTHORIZATION, value)));
+        headers.extend(basic(userinfo).map(|value| (AUTHORIZATION, value)));
     }
     headers
+}
+
+/// Returns the Basic authorization for the `user:password` of a URL.
+pub(super) fn basic(userinfo: &str) -> Option<HeaderValue> {
+    let colon = if userinfo.contains(':') { "" } else { ":" };
+    let pair: Vec<u8> = percent_decode_str(userinfo).chain(colon.bytes()).collect();
+    sensitive(format!("Basic {}", STANDARD.encode(pair)).as_bytes())
 }
 
 fn sensitive(value: &[u8]) -> Option<HeaderValue> {
@@ -68,13 +73,32 @@ fn sensitive(value: &[u8]) -> Option<HeaderValue> {
 }
 
 /// Returns the credentials to hide if a collector's error quotes them.
-pub(super) fn secrets(headers: &HeaderMap, query: &str) -> Secrets {
+pub(super) fn secrets(headers: &HeaderMap, proxy: Option<&HeaderValue>, uri: &Uri) -> Secrets {
     let mut secrets = Secrets::default();
-    for value in headers.values() {
+    if !is_standard(uri.path()) {
+        secrets.add_quote(uri.path().to_owned(), "/***".to_owned());
+    }
+    for value in headers.values().chain(proxy) {
         secrets.add_credential(&String::from_utf8_lossy(value.as_bytes()));
     }
-    for pair in query.split('&') {
+    for pair in uri.query().unwrap_or_default().split('&') {
         secrets.add_credential(pair.split_once('=').map_or(pair, |(_, value)| value));
     }
     secrets
+}
+
+/// Returns an endpoint for messages. Some collectors take their token in the path, so a path is
+/// shown only if it consists of OTLP's own segments, such as the mistake `/v1/traces/v1/traces`.
+pub(super) fn shown(endpoint: &str) -> String {
+    let endpoint = redacted(endpoint);
+    let host_at = endpoint.find("://").map_or(0, |at| at + 3);
+    let path_at = endpoint[host_at..].find('/').map_or(endpoint.len(), |at| host_at + at);
+
+    let (origin, path) = endpoint.split_at(path_at);
+    format!("{origin}{}", if is_standard(path) { path } else { "/***" })
+}
+
+fn is_standard(path: &str) -> bool {
+    path.split('/')
+        .all(|segment| ["", "otlp", "v1", "traces", "metrics", "logs"].contains(&segment))
 }

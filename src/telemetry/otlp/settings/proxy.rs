@@ -2,20 +2,23 @@
 
 use std::net::IpAddr;
 
-use http::Uri;
+use http::{HeaderValue, Uri};
 use hyper_util::client::proxy::matcher::Matcher;
 
-use super::credentials::Secret;
+use super::credentials::{self, Secret};
 use super::environment::{Environment, InvalidSetting};
 use super::signal::Protocol;
 use crate::raft::types::passwords::redacted;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(in super::super) struct Proxy {
-    variable: String,
+    pub(super) variable: String,
     /// The URL with its scheme and credentials. `shown` is the URL without credentials.
-    pub(in super::super) url: Secret<String>,
+    url: Secret<String>,
     pub(super) shown: String,
+    /// Only its scheme, host and port.
+    pub(in super::super) address: Uri,
+    pub(in super::super) authorization: Secret<Option<HeaderValue>>,
 }
 
 /// The proxy through which `collector` is reached.
@@ -36,18 +39,16 @@ pub(super) fn proxy(
     };
     let Some((name, value)) = first_set(names) else { return Ok(None) };
 
-    // The matcher only evaluates `NO_PROXY`, so its proxy address is a placeholder.
-    let exempt = first_set(&["NO_PROXY"]).map(|(_, list)| list).unwrap_or_default();
-    let matcher = Matcher::builder().all("http://proxy").no(exempt.as_str()).build_lossy();
-    if matcher.intercept(collector).is_none() {
+    // Programs disagree on which spelling wins, so a host is exempt if either lists it.
+    let lists = ["NO_PROXY", "no_proxy"].map(|name| env.get(name).unwrap_or_default());
+    if is_exempt(collector, &lists.join(",")) {
         return Ok(None);
     }
 
     let url = if value.contains("://") { value.clone() } else { format!("http://{value}") };
-    let parsed = reqwest::Url::parse(&url).ok();
-    let parsed = parsed.filter(|url| ["http", "https"].contains(&url.scheme()));
+    let parsed = parse(&url);
     // A proxy on another host cannot reach this host's loopback interface.
-    let is_proxy_local = parsed.as_ref().is_some_and(|url| is_loopback(url.host_str()));
+    let is_proxy_local = parsed.as_ref().is_some_and(|(address, _)| is_loopback(address.host()));
     if is_loopback(collector.host()) && !is_proxy_local {
         return Ok(None);
     }
@@ -60,11 +61,48 @@ pub(super) fn proxy(
         ));
         return Ok(None);
     }
-    let Some(parsed) = parsed else {
+    let Some((address, userinfo)) = parsed else {
         let reason = "is not an HTTP proxy: use http://HOST:PORT, or list the server in NO_PROXY";
         return Err(InvalidSetting { name, value: redacted(&value), reason: reason.to_owned() });
     };
-    Ok(Some(Proxy { variable: name, shown: redacted(&url), url: Secret(parsed.into()) }))
+    let authorization = Secret(userinfo.and_then(credentials::basic));
+    let shown = redacted(&url);
+    Ok(Some(Proxy { variable: name, shown, address, authorization, url: Secret(url.clone()) }))
+}
+
+/// Returns the scheme, host and port of an HTTP proxy, and its `user:password` if it has one.
+fn parse(url: &str) -> Option<(Uri, Option<&str>)> {
+    let (scheme, rest) = url.split_once("://")?;
+    let authority = rest.split(['/', '?', '#']).next()?;
+    let (userinfo, host) = match authority.rsplit_once('@') {
+        Some((userinfo, host)) => (Some(userinfo), host),
+        None => (None, authority),
+    };
+
+    let address: Uri = format!("{}://{host}", scheme.to_ascii_lowercase()).parse().ok()?;
+    let has_valid_port = address.port().is_some() || address.host() == Some(host);
+    let is_http = matches!(address.scheme_str(), Some("http" | "https"));
+    (is_http && has_valid_port).then_some((address, userinfo))
+}
+
+/// Whether the list of `NO_PROXY` names the server. Beyond what curl reads, an entry may begin with
+/// `*.` or end with a port, as in Go and Node.
+fn is_exempt(server: &Uri, list: &str) -> bool {
+    let default_port = if server.scheme_str() == Some("https") { 443 } else { 80 };
+    let port = format!(":{}", server.port_u16().unwrap_or(default_port));
+
+    let mut hosts = Vec::new();
+    for entry in list.split(|c: char| c == ',' || c.is_whitespace()).filter(|it| !it.is_empty()) {
+        // An IPv6 address has a port only after brackets.
+        let is_address = entry.parse::<IpAddr>().is_ok();
+        let host = if is_address { entry } else { entry.strip_suffix(&port).unwrap_or(entry) };
+        let host = host.strip_prefix("*.").unwrap_or(host);
+        hosts.push(host.trim_matches(['[', ']']));
+    }
+
+    // The matcher only evaluates the list, so its proxy address is a placeholder.
+    let matcher = Matcher::builder().all("http://proxy").no(hosts.join(",")).build_lossy();
+    matcher.intercept(server).is_none()
 }
 
 /// Returns the variable and the URL of the proxy through which Jaeger or Tempo is reached. `variable`

@@ -5,6 +5,11 @@ use std::fmt;
 use std::time::Duration;
 
 use http::{HeaderMap, HeaderName, Uri};
+use opentelemetry_otlp::{
+    OTEL_EXPORTER_OTLP_COMPRESSION, OTEL_EXPORTER_OTLP_PROTOCOL, OTEL_EXPORTER_OTLP_PROTOCOL_GRPC,
+    OTEL_EXPORTER_OTLP_PROTOCOL_HTTP_JSON, OTEL_EXPORTER_OTLP_PROTOCOL_HTTP_PROTOBUF,
+    OTEL_EXPORTER_OTLP_TIMEOUT_DEFAULT as TIMEOUT_DEFAULT,
+};
 
 use super::credentials::{self, Secret};
 use super::environment::{Environment, InvalidSetting};
@@ -12,8 +17,8 @@ use super::proxy::{Proxy, is_loopback, proxy};
 use super::signal::{Protocol, Signal};
 use crate::host::secrets::Secrets;
 use crate::raft::types::passwords::redacted;
+use crate::telemetry::batch::reporter::Subject;
 
-const TIMEOUT_DEFAULT: Duration = Duration::from_secs(10);
 const GRPC_PORT: u16 = 4317;
 const HTTP_PORT: u16 = 4318;
 
@@ -21,8 +26,12 @@ const HTTP_PORT: u16 = 4318;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(in super::super) struct Route {
     pub(in super::super) protocol: Protocol,
-    /// For display: with the scheme, over HTTP with the full path, and without credentials.
-    pub(in super::super) endpoint: String,
+    /// The variable that sets the protocol, or would.
+    protocol_variable: String,
+    /// For the application: with the scheme, over HTTP with the full path, and without credentials.
+    pub(super) endpoint: String,
+    /// For messages: the same, without a path that may be a secret.
+    pub(in super::super) shown: String,
     /// For requests: with its query, and without user and password.
     pub(in super::super) uri: Secret<Uri>,
     /// Whether the endpoint is the general one, which all signals share.
@@ -34,7 +43,7 @@ pub(in super::super) struct Route {
     pub(in super::super) gzip: bool,
     pub(in super::super) headers: Secret<HeaderMap>,
     /// The credentials in the headers and the endpoint.
-    pub(in super::super) secrets: Secrets,
+    secrets: Secrets,
     /// The CA file, which replaces the system's certificates.
     pub(in super::super) trusted: Option<FileSetting>,
     pub(in super::super) identity: Option<ClientIdentity>,
@@ -89,7 +98,7 @@ impl Route {
             endpoint.truncate(endpoint.trim_end_matches('/').len());
         }
         if protocol == Protocol::Grpc && uri.path().len() > 1 {
-            let name = "OTEL_EXPORTER_OTLP_PROTOCOL";
+            let name = OTEL_EXPORTER_OTLP_PROTOCOL;
             env.note(format!(
                 "gRPC does not use the endpoint's path (for HTTP, set {name}=http/protobuf)"
             ));
@@ -104,17 +113,22 @@ impl Route {
             setting.check(&headers, query, env)?;
         }
 
+        let proxy = proxy(&uri, protocol, env)?;
+        let proxy_login = proxy.as_ref().and_then(|proxy| proxy.authorization.0.as_ref());
+        let protocol_variable = env.of_signal(signal.name(), "PROTOCOL").map(|(name, _)| name);
         let mut route = Route {
             protocol,
+            protocol_variable: protocol_variable.unwrap_or(OTEL_EXPORTER_OTLP_PROTOCOL.to_owned()),
+            shown: credentials::shown(&endpoint),
+            secrets: credentials::secrets(&headers, proxy_login, &uri),
             endpoint,
             shared,
             is_default: given.is_none()
                 && env.of_signal(signal.name(), "ENDPOINT").is_none()
                 && env.get(&format!("OTEL_{}_EXPORTER", signal.name())).is_none(),
-            proxy: proxy(&uri, protocol, env)?,
+            proxy,
             timeout,
             gzip,
-            secrets: credentials::secrets(&headers, query),
             headers: Secret(headers),
             uri: Secret(uri),
             trusted,
@@ -131,15 +145,30 @@ impl Route {
     }
 
     pub(in super::super) fn has_secure_proxy(&self) -> bool {
-        self.proxy.as_ref().is_some_and(|proxy| proxy.url.0.starts_with("https://"))
+        self.proxy.as_ref().is_some_and(|proxy| proxy.address.scheme_str() == Some("https"))
     }
 
     pub(in super::super) fn invalid(&self, reason: &str) -> InvalidSetting {
         InvalidSetting {
             name: "endpoint".to_owned(),
-            value: self.endpoint.clone(),
+            value: self.shown.clone(),
             reason: reason.to_owned(),
         }
+    }
+
+    /// Describes this route for the messages about a failed export.
+    pub(in super::super) fn subject(&self) -> Subject {
+        let (protocol, variable) = (keyword(self.protocol), &self.protocol_variable);
+        let mut encoding = format!("the protocol is {protocol}, which {variable} changes");
+        if self.gzip {
+            encoding += &format!("; {OTEL_EXPORTER_OTLP_COMPRESSION}=none turns gzip off");
+        }
+
+        let proxy = self.proxy.as_ref().map(|Proxy { shown, variable, .. }| {
+            format!("it goes through the proxy {shown}, from {variable}, unless NO_PROXY lists it")
+        });
+        let (endpoint, secrets) = (self.shown.clone(), self.secrets.clone());
+        Subject { endpoint, secrets, encoding: Some(encoding), proxy }
     }
 
     /// Drops the certificates of a plaintext route, with a note for each.
@@ -150,10 +179,7 @@ impl Route {
         }
 
         for FileSetting { variable, .. } in unused {
-            env.note(format!(
-                "{variable} is not used: {} is plaintext (use https://)",
-                self.endpoint
-            ));
+            env.note(format!("{variable} is not used: {} is plaintext (use https://)", self.shown));
         }
     }
 }
@@ -200,16 +226,24 @@ fn protocol(signal: Signal, endpoint: Option<&Uri>, env: &mut Environment<'_>) -
     let Some((name, value)) = env.of_signal(signal.name(), "PROTOCOL") else { return implied };
 
     match value.to_ascii_lowercase().as_str() {
-        "grpc" => Protocol::Grpc,
-        "http/protobuf" => Protocol::Http,
-        "http/json" => Protocol::HttpJson,
+        OTEL_EXPORTER_OTLP_PROTOCOL_GRPC => Protocol::Grpc,
+        OTEL_EXPORTER_OTLP_PROTOCOL_HTTP_PROTOBUF => Protocol::Http,
+        OTEL_EXPORTER_OTLP_PROTOCOL_HTTP_JSON => Protocol::HttpJson,
         _ => {
-            let used = if implied == Protocol::Grpc { "grpc" } else { "http/protobuf" };
+            let used = keyword(implied);
             env.note(format!(
                 "{name}={value} is not supported (use grpc, http/protobuf or http/json): {used} is used"
             ));
             implied
         }
+    }
+}
+
+fn keyword(protocol: Protocol) -> &'static str {
+    match protocol {
+        Protocol::Grpc => OTEL_EXPORTER_OTLP_PROTOCOL_GRPC,
+        Protocol::Http => OTEL_EXPORTER_OTLP_PROTOCOL_HTTP_PROTOBUF,
+        Protocol::HttpJson => OTEL_EXPORTER_OTLP_PROTOCOL_HTTP_JSON,
     }
 }
 
@@ -286,7 +320,7 @@ fn endpoint(
     });
     let invalid = |reason: &str| InvalidSetting {
         name: name.clone(),
-        value: redacted(&value),
+        value: credentials::shown(&value),
         reason: format!("{reason}: use http://HOST:PORT or https://HOST:PORT"),
     };
 
@@ -329,7 +363,7 @@ fn endpoint(
 
     let is_chosen = written.is_some() || insecure.is_some() || has_certificates;
     let implicit_plaintext = (!is_chosen && !is_loopback(uri.host()))
-        .then(|| ImplicitPlaintext { variable: name, value: redacted(&value) });
+        .then(|| ImplicitPlaintext { variable: name, value: credentials::shown(&value) });
     let userinfo = if userinfo.is_empty() { None } else { Some(userinfo.to_owned()) };
     Ok(Endpoint { uri, protocol, userinfo, shared, implicit_plaintext })
 }
@@ -354,11 +388,11 @@ fn timeout(signal: Signal, env: &mut Environment<'_>) -> Duration {
 fn gzip(signal: Signal, env: &mut Environment<'_>) -> bool {
     match env.of_signal(signal.name(), "COMPRESSION") {
         Some((_, value)) if value.eq_ignore_ascii_case("gzip") => true,
-        None => false,
+        None => true,
         Some((_, value)) if value.eq_ignore_ascii_case("none") => false,
         Some((name, value)) => {
-            env.note(format!("{name}={value} is not supported (use gzip or none): none is used"));
-            false
+            env.note(format!("{name}={value} is not supported (use gzip or none): gzip is used"));
+            true
         }
     }
 }
@@ -371,8 +405,8 @@ impl fmt::Display for Route {
             Protocol::HttpJson => "OTLP over HTTP, JSON",
         })?;
 
-        if self.gzip {
-            f.write_str(", gzip")?;
+        if !self.gzip {
+            f.write_str(", uncompressed")?;
         }
         if self.timeout != TIMEOUT_DEFAULT {
             write!(f, ", at most {} ms", self.timeout.as_millis())?;

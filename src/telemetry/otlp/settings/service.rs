@@ -55,6 +55,13 @@ impl Service {
         self.attributes(name, || format!("{cluster}/{node}"))
     }
 
+    /// Returns the attributes of the service that lists a cluster's elections. `None` if the
+    /// environment has set one name for all spans.
+    pub(in super::super) fn of_elections(&self, cluster: &str, node: &str) -> Option<Attributes> {
+        let name = format!("{cluster}/elections");
+        (!self.is_named).then(|| self.attributes(name, || format!("{cluster}/{node}")))
+    }
+
     /// Returns the prefix of a node's name in its `service.name`.
     pub(in super::super) fn prefix(&self, cluster: &str) -> String {
         if self.is_named { String::new() } else { format!("{cluster}/") }

@@ -25,10 +25,12 @@ fn the_default_is_a_local_collector() {
 }
 
 #[test]
-fn election_spans_wait_100_ms_unless_a_delay_is_set() {
-    assert_eq!(resolved(&[]).tracing.delay(true), Duration::from_millis(100));
-    let set = resolved(&[("OTEL_BSP_SCHEDULE_DELAY", "5000")]);
-    assert_eq!(set.tracing.delay(true), Duration::from_secs(5));
+fn no_setting_delays_an_election_beyond_100_ms() {
+    let delays = |set: &str| {
+        let batching = resolved(&[("OTEL_BSP_SCHEDULE_DELAY", set)]).tracing.batching;
+        [true, false].map(|is_urgent| batching.delay(is_urgent).as_millis())
+    };
+    assert_eq!(["", "60000", "20"].map(delays), [[100, 5000], [100, 60_000], [20, 20]]);
 }
 
 #[test]
@@ -89,9 +91,7 @@ fn http_appends_the_signal_path_to_the_general_endpoint() {
     );
     assert_eq!(
         mixed.to_string(),
-        format!(
-            "traces go to http://a:4317 (OTLP over gRPC), metrics to {prometheus} (OTLP over HTTP), service planner"
-        )
+        "traces go to http://a:4317 (OTLP over gRPC), metrics to http://127.0.0.1:9090/*** (OTLP over HTTP), service planner"
     );
 
     let given = Resolved::from(Service::new("p"), Some("c:1"), |name| {
@@ -115,7 +115,7 @@ fn settings_are_displayed_without_secrets() {
 
     assert_eq!(
         all.to_string(),
-        "traces and metrics go to https://collector:4317 (OTLP over gRPC, gzip, at most 2500 ms, headers api-key tenant, \
+        "traces and metrics go to https://collector:4317 (OTLP over gRPC, at most 2500 ms, headers api-key tenant, \
          trusts ca.pem, client certificate me.pem), service planner; \
          OTEL_EXPORTER_OTLP_HEADERS: entry 3 is not of the form key=value, and is ignored"
     );
@@ -211,7 +211,7 @@ fn unsupported_values_are_noted_with_their_fallbacks() {
          OTEL_TRACES_EXPORTER=zipkin is not supported (use otlp or none): otlp is used; \
          OTEL_EXPORTER_OTLP_PROTOCOL=thrift is not supported (use grpc, http/protobuf or http/json): grpc is used; \
          OTEL_EXPORTER_OTLP_TIMEOUT=10s is not a number of milliseconds: 10000 is used; \
-         OTEL_EXPORTER_OTLP_COMPRESSION=zstd is not supported (use gzip or none): none is used; \
+         OTEL_EXPORTER_OTLP_COMPRESSION=zstd is not supported (use gzip or none): gzip is used; \
          OTEL_METRIC_EXPORT_INTERVAL=5s is not a number of milliseconds: 10000 is used; \
          OTEL_BSP_MAX_QUEUE_SIZE=many is not a number of spans: 8 MiB is used; \
          OTEL_TRACES_SAMPLER=xray is not supported (use always_on, always_off or traceidratio, with or without parentbased_): \
@@ -352,10 +352,10 @@ fn span_limits_override_the_general_limits() {
     let general = [("OTEL_ATTRIBUTE_COUNT_LIMIT", "7"), ("OTEL_ATTRIBUTE_VALUE_LENGTH_LIMIT", "9")];
     let own =
         [("OTEL_LINK_ATTRIBUTE_COUNT_LIMIT", "2"), ("OTEL_SPAN_ATTRIBUTE_VALUE_LENGTH_LIMIT", "3")];
-    assert_eq!(resolved(&general).tracing.value_length_max, Some(9));
+    assert_eq!(resolved(&general).tracing.batching.value_length_max, Some(9));
     let both = resolved(&[general, own].concat()).tracing;
     let limits = both.limits();
-    assert_eq!(both.value_length_max, Some(3));
+    assert_eq!(both.batching.value_length_max, Some(3));
     assert_eq!(
         (
             limits.max_attributes_per_span,
@@ -467,7 +467,7 @@ fn a_backend_uses_the_proxy_of_its_scheme_unless_it_is_local() {
     let proxy = |url: &str, name: &str, value: &str| {
         backend_proxy(&url.parse().unwrap(), &|asked| (asked == name).then(|| value.to_owned()))
     };
-    let through = |name: &str| Ok(Some((name.to_owned(), "http://p:1/".to_owned())));
+    let through = |name: &str| Ok(Some((name.to_owned(), "http://p:1".to_owned())));
 
     assert_eq!(proxy("http://jaeger", "HTTP_PROXY", "p:1"), through("HTTP_PROXY"));
     assert_eq!(proxy("https://jaeger", "https_proxy", "p:1"), through("https_proxy"));
@@ -476,4 +476,31 @@ fn a_backend_uses_the_proxy_of_its_scheme_unless_it_is_local() {
 
     let error = proxy("http://jaeger", "all_proxy", "socks5://me:s3cret@p").unwrap_err();
     assert!(error.starts_with("all_proxy is not an HTTP proxy") && !error.contains("s3cret"));
+}
+
+#[test]
+fn the_usual_forms_of_no_proxy_exempt_a_collector_in_either_spelling() {
+    let is_direct = |endpoint: &str, lists: &[(&str, &str)]| {
+        let proxies = [HTTP, (ENDPOINT, endpoint), ("ALL_PROXY", "p:3128")];
+        resolved(&[&proxies, lists].concat()).traces.unwrap().proxy.is_none()
+    };
+
+    for (endpoint, list, is_exempt) in [
+        ("http://otel.obs.svc:4318", "*.obs.svc", true),
+        ("http://otel.obs.svc:4318", "a, *.SVC:4318", true),
+        ("http://otel.obs.svc:4318", "a otel.obs.svc:4318", true),
+        ("http://otel.obs.svc:4318", "otel.obs.svc:4317", false),
+        ("http://otel.obs.svc:4318", "*.bs.svc, *., :4318", false),
+        ("https://otel.obs.svc", "otel.obs.svc:443", true),
+        ("http://10.1.2.3:4318", "10.1.2.3:4318", true),
+        ("http://10.1.2.3:4318", "10.0.0.0/8", true),
+        ("http://[fd00::7]:4318", "[fd00::7]:4318", true),
+        ("http://[fd00::7]:4318", "fd00::7", true),
+        ("http://[fd00::7]:4318", "fd00::7:4318", false),
+    ] {
+        for [listing, other] in [["NO_PROXY", "no_proxy"], ["no_proxy", "NO_PROXY"]] {
+            let found = is_direct(endpoint, &[(listing, list), (other, "localhost")]);
+            assert_eq!(found, is_exempt, "{endpoint} with {listing}={list}");
+        }
+    }
 }

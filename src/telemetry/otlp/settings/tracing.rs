@@ -1,24 +1,14 @@
 //! Reads the `OTEL_*` variables for the sampling, limits and batching of spans. The OpenTelemetry
 //! SDK reads only some of them, accepts only lower-case values, and ignores invalid ones silently.
 
-use std::time::Duration;
-
 use opentelemetry_sdk::trace::{Sampler, SpanLimits};
 
 use super::environment::Environment;
-use crate::telemetry::batch::{ROUTINE_DELAY, URGENT_DELAY};
-
-const DELAY_MAX: Duration = Duration::from_hours(24);
+use crate::telemetry::batch::outbox::Batching;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(in super::super) struct Tracing {
-    /// Milliseconds between two exports, where it is set.
-    pub(super) delay: Option<u64>,
-    pub(in super::super) batch_max: usize,
-    /// The most queued heartbeat and application spans: `OTEL_BSP_MAX_QUEUE_SIZE`.
-    pub(in super::super) routine_max: Option<usize>,
-    /// The length limit of an attribute value, in characters.
-    pub(in super::super) value_length_max: Option<usize>,
+    pub(in super::super) batching: Batching,
     /// The count limits: a span's attributes, events and links; an event's and a link's attributes.
     counts: [u32; 5],
     parent_based: bool,
@@ -47,20 +37,16 @@ impl Tracing {
 
         let (parent_based, share) = sampler(env);
         Tracing {
-            delay,
-            batch_max: batch_max.map_or(512, size),
-            routine_max: routine_max.map(size),
-            value_length_max: length.map(size),
+            batching: Batching {
+                delay,
+                batch_max: batch_max.map(size),
+                routine_max: routine_max.map(size),
+                value_length_max: length.map(size),
+            },
             counts,
             parent_based,
             share: share.to_bits(),
         }
-    }
-
-    /// The time for which spans are batched. Election and task spans are urgent.
-    pub(in super::super) fn delay(&self, is_urgent: bool) -> Duration {
-        let default = if is_urgent { URGENT_DELAY } else { ROUTINE_DELAY };
-        self.delay.map_or(default, Duration::from_millis).min(DELAY_MAX)
     }
 
     pub(in super::super) fn limits(&self) -> SpanLimits {

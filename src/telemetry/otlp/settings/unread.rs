@@ -9,12 +9,13 @@ const USE_SCRAPE: &str = "scrape /metrics on the member's own port";
 const USE_COLLECTOR: &str = "export OTLP to a collector that forwards to Zipkin";
 
 /// Each variable, with its remedy or with the behaviour that applies instead.
-const UNREAD: [(&str, &str); 11] = [
+const UNREAD: [(&str, &str); 12] = [
     ("OTEL_CONFIG_FILE", USE_VARIABLES),
     ("OTEL_EXPERIMENTAL_CONFIG_FILE", USE_VARIABLES),
     ("OTEL_ENTITIES", "use OTEL_RESOURCE_ATTRIBUTES"),
     ("OTEL_LOG_LEVEL", "use RUST_LOG"),
     ("OTEL_METRIC_EXPORT_TIMEOUT", "use OTEL_EXPORTER_OTLP_METRICS_TIMEOUT"),
+    ("OTEL_METRIC_EXPORT_MAX_BATCH_SIZE", "only an export of over 4 MiB by gRPC is split"),
     ("OTEL_METRICS_EXEMPLAR_FILTER", "its metrics have no exemplars"),
     ("OTEL_EXPORTER_OTLP_METRICS_DEFAULT_HISTOGRAM_AGGREGATION", "its buckets are explicit"),
     ("OTEL_EXPORTER_PROMETHEUS_HOST", USE_SCRAPE),

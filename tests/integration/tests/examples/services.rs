@@ -68,7 +68,11 @@ fn the_readmes_service_exports_its_trace_and_hands_over() {
     };
     let leader: usize = wait_for("a replica to work", working);
     wait_for("the election's trace", || {
-        exported.try_iter().any(|body| String::from_utf8_lossy(&body).contains("raft.election.won"))
+        exported.try_iter().any(|body| {
+            let mut export = Vec::new();
+            flate2::read::GzDecoder::new(&body[..]).read_to_end(&mut export).expect("gzip");
+            String::from_utf8_lossy(&export).contains("raft.election.won")
+        })
     });
 
     service.terminate(leader);

@@ -7,6 +7,7 @@ mod balancer;
 mod certificates;
 mod failing;
 mod groups;
+mod index;
 mod jaeger;
 mod log_lines;
 mod measure;
@@ -15,6 +16,7 @@ mod metrics;
 mod outage;
 mod protocols;
 mod proxy;
+mod reasons;
 mod receiver;
 mod refused;
 mod renewal;
@@ -163,7 +165,7 @@ fn spans_arrive_although_metrics_are_refused() {
             receiver.spans().into_iter().map(|(service, _)| service).collect();
         assert_eq!(
             services.into_iter().collect::<Vec<_>>(),
-            ["planner/n0", "planner/n1", "planner/n2"],
+            ["planner/elections", "planner/n0", "planner/n1", "planner/n2"],
             "{by:?}: {}",
             log::all()
         );

@@ -54,8 +54,12 @@ fn wait_for(received: &Receiver<Vec<u8>>, wanted: &[&str]) -> Vec<u8> {
 
 #[test]
 fn a_silent_collector_gets_everything_and_delays_nothing() {
-    if process::passed_in_child() {
-        return;
+    if !process::is_child() {
+        // This collector searches the raw bytes.
+        let output =
+            process::child().env("OTEL_EXPORTER_OTLP_COMPRESSION", "none").output().unwrap();
+        let out = String::from_utf8_lossy(&output.stdout);
+        return assert!(output.status.success() && out.contains("ok. 1 passed"), "{output:?}");
     }
 
     let (address, received) = silent_collector();

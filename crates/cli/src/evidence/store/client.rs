@@ -173,7 +173,7 @@ impl Backend<'_> {
             .header("accept", "application/json");
         if with_secrets {
             for (name, value) in &client.headers {
-                request = request.header(name, value);
+                request = request.header(name, value.as_bytes());
             }
             // The header wins, as it does with curl.
             let has_own_header =

@@ -450,6 +450,16 @@ fn credentials_for_another_host_need_a_scheme() {
 }
 
 #[test]
+fn a_header_may_have_text_beyond_ascii() {
+    let server = serve(|_| ("401 Unauthorized", String::new()));
+    let client = Client::new(&["X-Scope-OrgID: büro".to_owned()]).expect("a header");
+
+    Store::tempo(&server.url).trace(&client, 1).expect_err("no trace");
+
+    assert!(server.requests().concat().contains("x-scope-orgid: büro"));
+}
+
+#[test]
 fn a_malformed_header_is_not_echoed() {
     let error = Client::new(&["secret".to_owned()]).err().expect("no colon");
     assert!(!error.contains("secret"));

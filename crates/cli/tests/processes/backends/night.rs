@@ -2,7 +2,7 @@
 //! operator's questions about them. Leaders crash in turn, one member cannot export spans, one
 //! clock is ahead, and the quorum is lost.
 
-use super::{MEMBERS, Span, get_json, jaeger, of_jaeger, service, tempo, tempo_search};
+use super::{MEMBERS, Span, api, jaeger, of_otlp, service, tempo, tempo_search};
 use crate::processes::member::{NodeCluster, wait_for};
 use crate::support::backends::prometheus::Prometheus;
 
@@ -69,16 +69,8 @@ fn jaeger_and_prometheus_answer_each_question() {
     let prometheus = Prometheus::start(FACTOR);
     let (_jaeger, address, [traces, _]) = jaeger();
     let has_span = |wanted: &dyn Fn(&Span) -> bool| {
-        let search =
-            |id| get_json(&address, &format!("/api/traces?service={}&limit=1000", service(id)));
-        MEMBERS.into_iter().filter_map(search).any(|found| {
-            found["data"]
-                .as_array()
-                .into_iter()
-                .flatten()
-                .flat_map(of_jaeger)
-                .any(|span| wanted(&span))
-        })
+        let traces = MEMBERS.into_iter().filter_map(|id| api::search(&address, &service(id), None));
+        traces.flatten().flat_map(|trace| of_otlp(&trace)).any(|span| wanted(&span))
     };
     let has_votes = |term| {
         let id = format!("demo/main/{term}");
@@ -108,7 +100,7 @@ fn jaeger_and_prometheus_answer_each_question() {
     });
     assert_answered("what stopped the group?", &|span| {
         span.name == "raft.leaderless.no_quorum"
-            && span.end - span.start > 1_000_000
+            && span.end - span.start > 1_000_000_000
             && span.int("raft.leaderless.attempts") > Some(1)
     });
     assert_answered("which election ended it?", &|span| {

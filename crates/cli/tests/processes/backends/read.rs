@@ -11,7 +11,7 @@ pub(crate) struct Span {
     /// The service name, without its `<cluster>/` prefix.
     pub(crate) service: String,
     pub(crate) name: String,
-    /// In nanoseconds, or in microseconds from Jaeger and Zipkin.
+    /// In nanoseconds, or in microseconds from Zipkin.
     pub(crate) start: u64,
     pub(crate) end: u64,
     attributes: Vec<(String, String)>,
@@ -43,38 +43,6 @@ impl Span {
     pub(crate) fn kind_of(&self, key: &str) -> Option<&str> {
         Some(self.attribute(key)?.split_once(' ')?.0)
     }
-}
-
-/// A trace of Jaeger's query API.
-pub(crate) fn of_jaeger(trace: &Value) -> Vec<Span> {
-    let services = &trace["processes"];
-    let tag = |tag: &Value| {
-        let kind = match text(&tag["type"]).as_str() {
-            "string" => "text".to_owned(),
-            "int64" => "int".to_owned(),
-            other => other.to_owned(),
-        };
-        let value = tag["value"].as_str().map_or_else(|| tag["value"].to_string(), str::to_owned);
-        (text(&tag["key"]), format!("{kind} {value}"))
-    };
-
-    let span = |span: &Value| {
-        let start = span["startTime"].as_u64().unwrap_or_default();
-        let attributes: Vec<(String, String)> = list(&span["tags"]).iter().map(tag).collect();
-        let parent =
-            list(&span["references"]).iter().find(|reference| reference["refType"] == "CHILD_OF");
-        Span {
-            trace: text(&span["traceID"]),
-            id: text(&span["spanID"]),
-            parent: parent.map(|parent| text(&parent["spanID"])),
-            service: member(text(&services[text(&span["processID"])]["serviceName"])),
-            name: text(&span["operationName"]),
-            start,
-            end: start + span["duration"].as_u64().unwrap_or_default(),
-            attributes,
-        }
-    };
-    list(&trace["spans"]).iter().map(span).collect()
 }
 
 /// Parses a trace of Tempo's API, which is OTLP JSON with another envelope and base64 ids.
@@ -114,7 +82,7 @@ pub(crate) fn of_zipkin(trace: &Value) -> Vec<Span> {
     list(trace).iter().map(span).collect()
 }
 
-/// A line of the collector's file: OTLP as JSON.
+/// Parses OTLP JSON: a line of the collector's file, or a trace of Jaeger.
 pub(crate) fn of_otlp(line: &Value) -> Vec<Span> {
     let mut spans = Vec::new();
     for resource in list(&line["resourceSpans"]) {

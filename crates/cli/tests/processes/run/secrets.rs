@@ -111,7 +111,9 @@ impl Outputs {
         let len = head.filter_map(|it| it.strip_prefix("content-length: ")?.parse().ok()).last();
         let mut body = vec![0; len.unwrap_or(0)];
         request.read_exact(&mut body)?;
-        self.add("export", body);
+        let mut export = Vec::new();
+        flate2::read::GzDecoder::new(&body[..]).read_to_end(&mut export)?;
+        self.add("export", export);
 
         let head = "HTTP/1.1 400 Bad Request\r\ncontent-type: text/plain\r\nconnection: close";
         write!(stream, "{head}\r\n\r\n{}", url("collector"))

@@ -71,7 +71,6 @@ impl AuditedCluster {
         let mut command = process::child();
         command.env(OPTIONS, serde_json::to_string(&options).expect("JSON")).envs([
             ("OTEL_EXPORTER_OTLP_ENDPOINT", self.endpoint.as_str()),
-            ("OTEL_EXPORTER_OTLP_PROTOCOL", "http/protobuf"),
             ("OTEL_METRICS_EXPORTER", "none"),
             ("RUST_LOG", "error"),
         ]);

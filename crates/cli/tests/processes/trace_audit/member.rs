@@ -9,7 +9,6 @@ use std::time::Duration;
 use hustings::event::Event;
 use hustings::jobs::{Job, Jobs};
 use hustings::{BoxError, Elector, telemetry};
-use opentelemetry_otlp::WithHttpConfig;
 use opentelemetry_sdk::trace::Sampler;
 use serde::{Deserialize, Serialize};
 use tokio::signal::unix::{SignalKind, signal};
@@ -45,14 +44,7 @@ pub(super) async fn run(provider: Provider) -> Result<(), BoxError> {
             serve(options).await
         }
         Provider::Own => {
-            let exporter = opentelemetry_otlp::SpanExporter::builder().with_http();
-            // With rustls compiled in, the client needs a provider even for plain HTTP.
-            #[allow(
-                deprecated,
-                reason = "rustls deprecates ring, which the feature `tls` promises"
-            )]
-            let _ = tokio_rustls::rustls::crypto::ring::default_provider().install_default();
-            let exporter = exporter.with_http_client(reqwest::Client::new()).build()?;
+            let exporter = opentelemetry_otlp::SpanExporter::builder().with_tonic().build()?;
             let provider = telemetry::tracer_provider(exporter, Sampler::AlwaysOff).build();
             opentelemetry::global::set_tracer_provider(provider.clone());
             serve(options).await?;

@@ -24,7 +24,7 @@ use crate::support::relay::{Speaks, relay};
 use crate::support::waiting::{patiently, until, until_told};
 
 #[path = "../../../../../examples/axum_transport.rs"]
-#[allow(dead_code, unexpected_cfgs, unreachable_pub, reason = "only its transport is used")]
+#[allow(dead_code, unreachable_pub, reason = "only its transport is used")]
 mod example;
 
 /// The number of initial members. Later members join, and are not on the initial peer lists.

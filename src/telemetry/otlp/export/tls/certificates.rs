@@ -74,7 +74,7 @@ impl Certificates {
         *self.rejected.lock() = None;
 
         if is_new {
-            let endpoint = &self.route.endpoint;
+            let endpoint = &self.route.shown;
             tracing::info!(
                 name: "raft.telemetry.setting",
                 target: TARGET,
@@ -87,7 +87,7 @@ impl Certificates {
     fn reject(&self, reason: &str) {
         let previous = self.rejected.lock().replace(reason.to_owned());
         if previous.as_deref() != Some(reason) {
-            let endpoint = &self.route.endpoint;
+            let endpoint = &self.route.shown;
             tracing::warn!(
                 name: "raft.telemetry.setting",
                 target: TARGET,

@@ -10,7 +10,7 @@ use tokio::net::{TcpListener, TcpStream};
 
 use super::members::Members;
 use super::{By, to};
-use crate::support::backends::program::get_json;
+use crate::support::backends::jaeger::{search, spans};
 use crate::support::backends::servers::jaeger;
 use crate::support::electors::shipped;
 use crate::support::waiting::{poll, wait_for};
@@ -77,19 +77,17 @@ fn by_name(names: impl Iterator<Item = String>) -> BTreeMap<String, usize> {
 }
 
 fn stored(page: &str) -> BTreeMap<String, usize> {
-    let mut spans = BTreeSet::new();
+    let mut found = BTreeSet::new();
     for node in 0..3 {
-        let path = format!("/api/traces?service=planner%2Fn{node}&limit=100000");
-        let found = get_json(page, &path).unwrap_or_default();
-        for trace in found["data"].as_array().into_iter().flatten() {
-            for span in trace["spans"].as_array().into_iter().flatten() {
-                spans.insert(
-                    ["spanID", "operationName"].map(|key| span[key].as_str().unwrap().to_owned()),
-                );
+        for trace in search(page, &format!("planner/n{node}"), None).unwrap_or_default() {
+            for span in spans(&trace) {
+                found.insert(["spanId", "name"].map(|key| span[key].as_str().unwrap().to_owned()));
             }
         }
     }
-    by_name(spans.into_iter().map(|[_, name]| name))
+
+    // The copy that these are compared with comes from another provider, which adds no index.
+    by_name(found.into_iter().map(|[_, name]| name).filter(|name| name != "raft.index"))
 }
 
 /// Connections to `from`, which were refused so far, reach `to` while this lives.

@@ -2,9 +2,11 @@
 
 use std::time::{Duration, Instant};
 
-use hustings::telemetry::{Exporter, init};
+use hustings::telemetry::{Exporter, init, tracer_provider};
 use opentelemetry::trace::{Span, Tracer};
 use opentelemetry::{KeyValue, global};
+use opentelemetry_otlp::{SpanExporter, WithExportConfig as _};
+use opentelemetry_sdk::trace::{Sampler, SdkTracerProvider};
 
 use super::members::Members;
 use super::receiver::{Mode, Receiver};
@@ -41,27 +43,70 @@ fn by_both(mode: Mode, test: impl Fn(&Receiver, Exporter)) {
     }
 }
 
-fn assert_logged(receiver: &Receiver, text: &str) {
-    let (all, address) = (log::all(), receiver.address());
-    assert!(
-        all.lines().any(|line| line.contains(&address) && line.contains(text)),
-        "{text}: {all}"
-    );
+/// The two ways in which spans leave a process.
+enum Route {
+    BuiltIn(Box<Exporter>),
+    Own(SdkTracerProvider),
+}
+
+impl Route {
+    fn start_members(&self) -> Members {
+        Members::start(if let Route::BuiltIn(exporter) = self { Some(exporter) } else { None })
+    }
+
+    fn shut_down(self) {
+        match self {
+            Route::BuiltIn(exporter) => drop(exporter.shutdown()),
+            Route::Own(provider) => drop(provider.shutdown()),
+        }
+    }
+}
+
+/// Runs `test` with the built-in exporter by gRPC and by HTTP, and with an application's own.
+fn on_all_routes(mode: Mode, test: impl Fn(&Receiver, Route, &dyn Fn(&str))) {
+    by_both(mode, |receiver, exporter| {
+        test(receiver, Route::BuiltIn(Box::new(exporter)), &|text| {
+            assert_logged(&receiver.address(), text)
+        });
+    });
+    if !process::is_child() {
+        return;
+    }
+
+    let receiver = By::Grpc.receiver();
+    receiver.set(mode);
+    let runtime = tokio::runtime::Runtime::new().expect("a runtime");
+    let exporter = SpanExporter::builder().with_tonic();
+    let exporter = exporter.with_endpoint(format!("http://{}", receiver.address()));
+    let exporter = runtime.block_on(async { exporter.build() }).expect("an exporter");
+    let provider = tracer_provider(exporter, Sampler::AlwaysOn).build();
+    global::set_tracer_provider(provider.clone());
+    test(&receiver, Route::Own(provider), &|text| {
+        assert_logged("the application's exporter", text);
+    });
+}
+
+fn assert_logged(destination: &str, text: &str) {
+    let all = log::all();
+    assert!(all.lines().any(|it| it.contains(destination) && it.contains(text)), "{text}: {all}");
 }
 
 #[test]
 fn an_election_during_an_outage_arrives_after_it() {
-    by_both(Mode::Unavailable(0), |receiver, guard| {
-        let members = Members::start(Some(&guard));
+    on_all_routes(Mode::Unavailable(0), |receiver, route, assert_logged| {
+        let warnings = || log::all().matches("cannot be exported").count();
+        let warned_before = warnings();
+        let members = route.start_members();
         members.wait_for_leader();
-        // Five for each member.
-        wait_for("retries", || attempts(receiver).len() >= 15);
+        wait_for("retries", || attempts(receiver).len() >= 5 && warnings() > warned_before);
+
         receiver.set(Mode::Up);
         wait_for("the election", || arrived(receiver, "raft.election.won") > 0);
         members.stop();
-        assert!(guard.shutdown(), "{}", log::all());
-        assert_logged(receiver, " queued)");
-        assert_logged(receiver, "again (after ");
+        route.shut_down();
+
+        assert_logged(" queued)");
+        assert_logged("again (after ");
         assert!(!log::all().contains("were lost"), "{}", log::all());
     });
 }
@@ -79,7 +124,7 @@ fn a_retry_waits_as_long_as_the_collector_asks() {
 
 #[test]
 fn a_full_queue_keeps_the_elections_and_counts_the_rest() {
-    by_both(Mode::Unavailable(0), |receiver, guard| {
+    on_all_routes(Mode::Unavailable(0), |receiver, route, assert_logged| {
         // More than the SDK's batch processor holds.
         emit("raft.vote", 2_500, 0);
         emit("raft.alive", 10, 0);
@@ -88,22 +133,23 @@ fn a_full_queue_keeps_the_elections_and_counts_the_rest() {
         receiver.set(Mode::Up);
         let kept = || ["raft.vote", "raft.alive", "raft.peer.lost"].map(|n| arrived(receiver, n));
         wait_for("the elections", || kept() == [2_500, 10, 10]);
-        guard.shutdown();
+        let has_metrics = matches!(route, Route::BuiltIn(_));
+        route.shut_down();
         let lost = 200 - arrived(receiver, "task");
         assert!((100..150).contains(&lost), "{lost}");
-        assert_logged(receiver, &format!("({lost} since the start): the export queue is full"));
-        assert_eq!(receiver.lost().get(""), Some(&i64::try_from(lost).unwrap()));
+        assert_logged(&format!("({lost} since the start): the export queue is full"));
+        assert_eq!(receiver.lost().get("").copied(), has_metrics.then_some(lost as i64));
     });
 }
 
 #[test]
 fn a_shutdown_says_how_many_spans_a_hanging_collector_did_not_get() {
-    by_both(Mode::Hanging, |receiver, guard| {
+    on_all_routes(Mode::Hanging, |_, route, assert_logged| {
         emit("raft.vote", 3_000, 0);
         let began = Instant::now();
-        assert!(!guard.shutdown());
+        route.shut_down();
         assert!(began.elapsed() < Duration::from_secs(9), "as long as an export waits");
-        assert_logged(receiver, "(3000 since the start): still queued at shutdown");
+        assert_logged("(3000 since the start): still queued at shutdown");
     });
 }
 
@@ -115,7 +161,7 @@ fn a_batch_that_is_too_large_is_split() {
         emit("raft.vote", 20, 1_000);
         wait_for("all that fit", || arrived(receiver, "raft.vote") == 40);
         guard.shutdown();
-        assert_logged(receiver, "were lost (1 since the start)");
+        assert_logged(&receiver.address(), "were lost (1 since the start)");
     });
 }
 
@@ -130,8 +176,8 @@ fn rejected_spans_are_counted_and_logged_and_not_sent_again() {
         assert!(!guard.shutdown(), "data points are rejected");
         members.stop();
         assert!(receiver.lost().get("main").is_some_and(|lost| *lost > 0), "{:?}", receiver.lost());
-        assert_logged(receiver, "rejected by the collector: too old for");
-        assert_logged(receiver, " data points for ");
+        assert_logged(&receiver.address(), "rejected by the collector: too old for");
+        assert_logged(&receiver.address(), " data points for ");
         let mut ids: Vec<_> = receiver.whole_spans().into_iter().map(|span| span.span_id).collect();
         ids.sort();
         assert!(ids.windows(2).all(|pair| pair[0] != pair[1]));

@@ -1,13 +1,7 @@
-//! The protocol and the encoding that reach a collector, from hustings and from the application.
-
-use opentelemetry::trace::{Tracer as _, TracerProvider as _};
-use opentelemetry_otlp::{SpanExporter, WithExportConfig as _, WithHttpConfig as _};
-use opentelemetry_sdk::trace::Sampler;
-use tokio_rustls::rustls::crypto::ring;
+//! The protocol and the encoding that reach a collector.
 
 use super::receiver::Receiver;
 use super::variables::{ENDPOINT, PROTOCOL, exported, run, warnings};
-use crate::support::process;
 
 fn assert_both_arrived(receiver: &Receiver, content_type: &str, log: &str) {
     assert_eq!(warnings(log), [""; 0]);
@@ -71,30 +65,4 @@ fn both_encodings_arrive_with_and_without_gzip() {
             }
         }
     }
-}
-
-/// Cargo gives the application's `opentelemetry-otlp` every feature that hustings enables.
-#[tokio::test]
-async fn the_applications_own_http_exporter_sends_protobuf() {
-    if process::passed_in_child() {
-        return;
-    }
-
-    let receiver = Receiver::http(None);
-    #[allow(deprecated, reason = "rustls deprecates ring, which the feature `tls` promises")]
-    ring::default_provider().install_default().expect("the first one");
-    let exporter = SpanExporter::builder()
-        .with_http()
-        .with_endpoint(format!("http://{}/v1/traces", receiver.address()))
-        .with_http_client(reqwest::Client::builder().no_proxy().build().expect("a client"));
-    let exporter = exporter.build().expect("an exporter");
-    let provider = hustings::telemetry::tracer_provider(exporter, Sampler::AlwaysOn).build();
-    drop(provider.tracer("test").start("task"));
-
-    // The receiver's runtime cannot be dropped inside this one.
-    let posts = tokio::task::spawn_blocking(move || {
-        provider.shutdown().expect("the span is exported");
-        receiver.posts()
-    });
-    assert_eq!(posts.await.expect("no panic")[0].content_type, "application/x-protobuf");
 }

@@ -13,7 +13,7 @@ use crate::support::backends::program::{Program, addresses, get};
 use crate::support::waiting::wait_for;
 use crate::support::{log, process};
 
-const TEMPORARY: [u16; 4] = [429, 502, 503, 504];
+const TEMPORARY: [u16; 5] = [408, 429, 502, 503, 504];
 
 /// Content types and bodies. Without the HTTP status, tonic gives each a different result.
 const BODIES: [(&str, &[u8]); 7] = [

@@ -329,7 +329,11 @@ async fn handle_export(
     };
     let body = if is_gzip { unzipped(&body.to_bytes()) } else { body.to_bytes() };
     // A gRPC message follows a compression flag and a four-byte length.
-    let message = if grpc { body.get(5..).unwrap_or_default() } else { &body };
+    let message = &match (grpc, body.first()) {
+        (true, Some(1)) => unzipped(&body[5..]),
+        (true, Some(_)) => body.slice(5..),
+        _ => body,
+    }[..];
 
     let signal = if of_metrics { Signal::Metrics } else { Signal::Spans };
     let late = !of_metrics && lock(&store).refusal.is_some();

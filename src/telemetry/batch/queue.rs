@@ -7,11 +7,11 @@ use std::sync::Arc;
 use opentelemetry::{Array, KeyValue, Value};
 use opentelemetry_sdk::trace::SpanData;
 
-use crate::telemetry::batch::Priority;
+use super::priority::Priority;
 
 pub(super) const QUEUE_BYTES_MAX: usize = 8 << 20;
 /// The size limit of one export request: well below the 4 MiB that gRPC servers accept by default.
-const BATCH_BYTES_MAX: usize = 1 << 20;
+pub(super) const BATCH_BYTES_MAX: usize = 1 << 20;
 
 /// A span's priority and arrival number. The least important sorts last, and is evicted first.
 type QueueKey = (Priority, u64);
@@ -26,12 +26,15 @@ struct Entry {
     span: Arc<SpanData>,
     bytes: usize,
     in_flight: bool,
+    /// It was in an export that failed for an unknown reason, so it may be that reason.
+    is_suspect: bool,
 }
 
 #[derive(Debug, Default)]
 pub(super) struct Queue {
     entries: BTreeMap<QueueKey, Entry>,
     arrived: u64,
+    arrived_bytes: u64,
     bytes: usize,
     routine: usize,
     /// The limit on `routine`, the number of `Agent` and `Routine` spans: `OTEL_BSP_MAX_QUEUE_SIZE`.
@@ -61,10 +64,11 @@ impl Queue {
         }
 
         self.arrived += 1;
+        self.arrived_bytes += bytes as u64;
         self.bytes += bytes;
         self.routine += usize::from(priority >= Priority::Agent);
-        self.entries
-            .insert((priority, self.arrived), Entry { sender, span, bytes, in_flight: false });
+        let entry = Entry { sender, span, bytes, in_flight: false, is_suspect: false };
+        self.entries.insert((priority, self.arrived), entry);
 
         let mut lost = Vec::new();
         while self.bytes > QUEUE_BYTES_MAX || self.routine_max.is_some_and(|max| self.routine > max)
@@ -79,10 +83,36 @@ impl Queue {
         lost
     }
 
-    /// Marks the sender's next spans as in flight. Returns them, and whether the sender has more.
-    pub(super) fn batch(&mut self, sender: usize, spans_max: usize) -> (Batch, bool) {
-        let (mut batch, mut bytes) = (Batch::new(), 0);
+    /// The number of the newest span.
+    pub(super) fn arrived(&self) -> u64 {
+        self.arrived
+    }
+
+    /// The bytes of all spans that were ever queued.
+    pub(super) fn arrived_bytes(&self) -> u64 {
+        self.arrived_bytes
+    }
+
+    /// Whether a span up to that number is still queued, among the suspects or else the others.
+    pub(super) fn holds(&self, up_to: u64, suspects: bool) -> bool {
+        self.entries.iter().any(|((_, number), it)| *number <= up_to && it.is_suspect == suspects)
+    }
+
+    /// Marks the sender's next spans as in flight: suspects, or else the others. Returns them, and
+    /// whether the sender has more of either kind.
+    pub(super) fn batch(
+        &mut self,
+        sender: usize,
+        spans_max: usize,
+        suspects: bool,
+    ) -> (Batch, bool) {
+        let (mut batch, mut bytes, mut has_more) = (Batch::new(), 0, false);
         for (key, entry) in self.entries.iter_mut().filter(|(_, entry)| entry.sender == sender) {
+            if entry.is_suspect != suspects {
+                has_more = true;
+                continue;
+            }
+
             bytes += entry.bytes;
             if !batch.is_empty() && (batch.len() >= spans_max || bytes > BATCH_BYTES_MAX) {
                 return (batch, true);
@@ -90,7 +120,13 @@ impl Queue {
             entry.in_flight = true;
             batch.push((*key, Arc::clone(&entry.span)));
         }
-        (batch, false)
+        (batch, has_more)
+    }
+
+    pub(super) fn suspect(&mut self, batch: &Batch) {
+        for (key, _) in batch {
+            self.entries.entry(*key).and_modify(|entry| entry.is_suspect = true);
+        }
     }
 
     /// Removes a batch that will not be sent again.
@@ -199,10 +235,10 @@ mod tests {
     fn a_span_evicted_in_flight_is_lost_only_if_its_export_fails() {
         let mut queue = Queue::new(Some(1));
         assert!(queue.push(0, large("first")).is_empty());
-        let (batch, _) = queue.batch(0, 512);
+        let (batch, _) = queue.batch(0, 512, false);
         assert!(queue.push(0, large("second")).is_empty());
         assert_eq!(queue.release(batch).len(), 1);
-        let (batch, _) = queue.batch(0, 512);
+        let (batch, _) = queue.batch(0, 512, false);
         assert!(queue.release(batch).is_empty());
         assert_eq!(queue.push(0, large("third")).len(), 1);
     }

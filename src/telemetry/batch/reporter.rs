@@ -6,26 +6,37 @@ use std::time::Instant;
 use opentelemetry::KeyValue;
 use opentelemetry::metrics::Counter;
 
-use super::response::Accepted;
-use crate::host::secrets::{Secrets, without_passwords};
+use super::outage::Outage;
+use super::outcome::Accepted;
+use crate::host::secrets::Secrets;
 use crate::host::sync::{Mutex, OnceLock};
 use crate::telemetry::TARGET;
-use crate::telemetry::otlp::outage::Outage;
-use crate::telemetry::otlp::settings::Route;
 
 const REASON_CHARS_MAX: usize = 300;
 
 /// Reports the export results of one signal to one collector, for all providers together.
 #[derive(Debug)]
-pub(in crate::telemetry::otlp) struct Reporter {
+pub(in crate::telemetry) struct Reporter {
     signal: &'static str,
-    endpoint: String,
-    /// The credentials to hide in log lines, because a collector may quote one that it refuses.
-    secrets: Secrets,
+    subject: Subject,
     state: Mutex<State>,
     unsupported: AtomicBool,
     /// `raft.telemetry.dropped` of the application, for losses that belong to no group.
     counter: OnceLock<Counter<u64>>,
+}
+
+/// The destination, as messages describe it.
+#[derive(Debug, Default)]
+pub(in crate::telemetry) struct Subject {
+    /// Its address, without any secret.
+    pub(in crate::telemetry) endpoint: String,
+    /// The credentials to hide in log lines, because a collector may quote one that it refuses.
+    pub(in crate::telemetry) secrets: Secrets,
+    /// How exports are encoded, and the variables that change that. Once one has arrived, this is
+    /// no longer a possible cause.
+    pub(in crate::telemetry) encoding: Option<String>,
+    /// The proxy that they go through, and its variable.
+    pub(in crate::telemetry) proxy: Option<String>,
 }
 
 #[derive(Debug, Default)]
@@ -39,6 +50,7 @@ struct State {
     unreported: Option<(u64, String)>,
     /// The reason why the newest export did not arrive in full.
     problem: Option<String>,
+    has_arrived: bool,
 }
 
 impl State {
@@ -52,47 +64,45 @@ impl State {
 }
 
 impl Reporter {
-    pub(super) fn new(signal: &'static str, route: &Route) -> Reporter {
+    pub(in crate::telemetry) fn new(signal: &'static str, subject: Subject) -> Reporter {
         Reporter {
             signal,
-            endpoint: route.endpoint.clone(),
-            secrets: route.secrets.clone(),
+            subject,
             state: Mutex::default(),
             unsupported: AtomicBool::new(false),
             counter: OnceLock::new(),
         }
     }
 
-    pub(in crate::telemetry::otlp) fn set_drop_counter(&self, counter: Counter<u64>) {
+    pub(in crate::telemetry) fn set_drop_counter(&self, counter: Counter<u64>) {
         let _ = self.counter.set(counter);
     }
 
     /// Counts a loss that belongs to no group.
-    pub(super) fn count(&self, item: &'static str, count: u64) {
+    pub(in crate::telemetry) fn count(&self, item: &'static str, count: u64) {
         self.count_as(&[KeyValue::new("raft.telemetry.item", item)], count);
     }
 
-    pub(super) fn count_as(&self, attributes: &[KeyValue], count: u64) {
+    pub(in crate::telemetry) fn count_as(&self, attributes: &[KeyValue], count: u64) {
         if let Some(counter) = self.counter.get().filter(|_| count > 0) {
             counter.add(count, attributes);
         }
     }
 
-    pub(in crate::telemetry::otlp) fn lost(&self) -> u64 {
+    pub(in crate::telemetry) fn lost(&self) -> u64 {
         self.state.lock().lost
     }
 
     /// Describes why the newest export did not arrive in full.
-    pub(super) fn problem(&self) -> Option<String> {
+    pub(in crate::telemetry) fn problem(&self) -> Option<String> {
         let problem = self.state.lock().problem.clone()?;
-        // The status leaves this host, and some collectors take their token in the path.
-        Some(format!("export to {} fails: {problem}", without_passwords(&self.endpoint)))
+        Some(format!("export to {} fails: {problem}", self.subject.endpoint))
     }
 
     /// Logs once that the collector does not accept this signal. Jaeger and Tempo take only traces,
     /// so this is not a loss.
-    pub(super) fn unsupported(&self) {
-        let (signal, endpoint) = (self.signal, self.endpoint.as_str());
+    pub(in crate::telemetry) fn unsupported(&self) {
+        let (signal, endpoint) = (self.signal, self.subject.endpoint.as_str());
         if !self.unsupported.swap(true, Ordering::Relaxed) {
             tracing::info!(
                 name: "raft.telemetry.not_taken",
@@ -105,17 +115,18 @@ impl Reporter {
     }
 
     /// Records a loss without logging it yet, because a span may end inside a `tracing` subscriber.
-    pub(super) fn record_loss(&self, count: u64, reason: &str) {
+    pub(in crate::telemetry) fn record_loss(&self, count: u64, reason: &str) {
         let mut state = self.state.lock();
         state.outage.add(count);
         state.record_loss(count, reason);
     }
 
     /// Reports a failed export: `lost` items are dropped, and `waiting` ones will be retried.
-    pub(super) fn failed(&self, reason: &str, lost: u64, waiting: usize) {
-        let (signal, endpoint) = (self.signal, self.endpoint.as_str());
+    pub(in crate::telemetry) fn failed(&self, reason: &str, lost: u64, waiting: usize) {
+        let (signal, endpoint) = (self.signal, self.subject.endpoint.as_str());
         let reason = self.printable(reason);
         let mut state = self.state.lock();
+        let reason = self.with_route(reason, state.has_arrived);
         state.problem = Some(reason.clone());
         state.record_loss(lost, &reason);
         let outage = state.outage.fail(Instant::now(), lost);
@@ -137,8 +148,8 @@ impl Reporter {
     }
 
     /// Reports an export that the collector accepted in full or in part.
-    pub(super) fn accepted(&self, accepted: &Accepted) {
-        let (signal, endpoint, now) = (self.signal, self.endpoint.as_str(), Instant::now());
+    pub(in crate::telemetry) fn accepted(&self, accepted: &Accepted) {
+        let (signal, endpoint, now) = (self.signal, self.subject.endpoint.as_str(), Instant::now());
         let message = self.printable(&accepted.message);
         let rejected = (accepted.rejected > 0).then(|| match message.as_str() {
             "" => "rejected by the collector".to_owned(),
@@ -146,6 +157,7 @@ impl Reporter {
         });
         let mut state = self.state.lock();
         let ended = state.outage.succeed(now);
+        state.has_arrived = true;
 
         // In OTLP, a message without rejected items is a warning.
         let warns =
@@ -181,7 +193,7 @@ impl Reporter {
     }
 
     /// Logs the losses that the rate limit held back, and the items still queued at shutdown.
-    pub(in crate::telemetry::otlp) fn close(&self, abandoned: u64) {
+    pub(in crate::telemetry) fn close(&self, abandoned: u64) {
         if abandoned > 0 {
             let problem = self.state.lock().problem.clone();
             let problem = problem.unwrap_or_else(|| "no response in time".to_owned());
@@ -199,7 +211,7 @@ impl Reporter {
             return;
         }
         let Some((lost, reason)) = state.unreported.take() else { return };
-        let (signal, endpoint, total) = (self.signal, self.endpoint.as_str(), state.lost);
+        let (signal, endpoint, total) = (self.signal, self.subject.endpoint.as_str(), state.lost);
         drop(state);
         let items = if signal == "metrics" { "data points" } else { signal };
         tracing::warn!(
@@ -213,9 +225,16 @@ impl Reporter {
         );
     }
 
+    /// Adds the choices of this side that may have caused a failure.
+    fn with_route(&self, reason: String, has_arrived: bool) -> String {
+        let Subject { encoding, proxy, .. } = &self.subject;
+        let encoding = if has_arrived { None } else { encoding.as_deref() };
+        proxy.as_deref().into_iter().chain(encoding).fold(reason, |text, part| text + "; " + part)
+    }
+
     /// Returns `text` as one line of limited length, without credentials.
     fn printable(&self, text: &str) -> String {
-        let text = self.secrets.mask(text);
+        let text = self.subject.secrets.mask(text);
         text.chars().take(REASON_CHARS_MAX).map(|c| if c.is_control() { ' ' } else { c }).collect()
     }
 }

@@ -9,7 +9,7 @@ const WARNING_INTERVAL_MAX: Duration = Duration::from_hours(1);
 
 /// The failed exports of one signal to one collector since the last logged recovery.
 #[derive(Debug, Default)]
-pub(super) struct Outage {
+pub(in crate::telemetry) struct Outage {
     since: Option<Instant>,
     lost: u64,
     warning: Option<Warning>,
@@ -26,9 +26,9 @@ struct Warning {
 
 /// The duration of an outage, and the number of items lost in it.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Summary {
-    pub(super) lasted: Duration,
-    pub(super) lost: u64,
+pub(in crate::telemetry) struct Summary {
+    pub(in crate::telemetry) lasted: Duration,
+    pub(in crate::telemetry) lost: u64,
 }
 
 /// `62s, 840 lost`
@@ -40,7 +40,7 @@ impl fmt::Display for Summary {
 
 impl Outage {
     /// Records a failed export that lost `items`. Returns a summary if a warning is due.
-    pub(super) fn fail(&mut self, now: Instant, items: u64) -> Option<Summary> {
+    pub(in crate::telemetry) fn fail(&mut self, now: Instant, items: u64) -> Option<Summary> {
         let since = *self.since.get_or_insert(now);
         self.lost += items;
         let lasted = now.duration_since(since);
@@ -61,13 +61,13 @@ impl Outage {
     }
 
     /// Adds lost items to the current outage, if there is one.
-    pub(super) fn add(&mut self, items: u64) {
+    pub(in crate::telemetry) fn add(&mut self, items: u64) {
         self.lost += if self.since.is_some() { items } else { 0 };
     }
 
     /// Records a successful export. Returns a summary of the outage if it was warned of. Failures
     /// that have not been logged yet are kept for the next warning.
-    pub(super) fn succeed(&mut self, now: Instant) -> Option<Summary> {
+    pub(in crate::telemetry) fn succeed(&mut self, now: Instant) -> Option<Summary> {
         let warning = self.warning.as_mut().filter(|warning| !warning.is_resolved)?;
         warning.is_resolved = true;
         let lasted = now.duration_since(self.since.take()?);
