@@ -32,7 +32,7 @@ jobs:
     steps:
       # Tests compare files byte for byte.
       - run: git config --global core.autocrlf false
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           path: hustings
       - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal
@@ -66,7 +66,7 @@ jobs:
     timeout-minutes: 30
     steps:
       - run: git config --global core.autocrlf false
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
       - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal --component clippy
       - run: cargo clippy --locked --all-features -p hustings -p hustings-trace -p hustings-cli --lib --bins --examples -- -D warnings
 
@@ -79,16 +79,16 @@ jobs:
     timeout-minutes: 90
     steps:
       # Some gates compare with the last release.
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           fetch-depth: 0
       - run: >-
           rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal --component clippy,rustfmt
           --target x86_64-pc-windows-msvc,aarch64-apple-darwin
-      - uses: actions/setup-python@v6
+      - uses: actions/setup-python@v7
         with:
           python-version: "3.15"
-      - uses: actions/setup-node@v6
+      - uses: actions/setup-node@v7
         with:
           node-version: "26"
       - run: |

@@ -19,14 +19,15 @@ jobs:
     runs-on: ${{ matrix.os }}
     timeout-minutes: 60
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
       # clients/python/pyproject.toml names the package.
       - uses: PyO3/maturin-action@v1
         with:
           working-directory: clients/python
-          args: --release --out dist
+          # On Linux it builds as root, and hands back only a folder that it finds from the workspace.
+          args: --release --out ${{ github.workspace }}/clients/python/dist
           manylinux: "2_28"
-      - uses: actions/setup-python@v6
+      - uses: actions/setup-python@v7
         with:
           python-version: "3.15"
       - name: Add the fence's SQL
@@ -40,7 +41,7 @@ jobs:
           venv/bin/pip install --no-index clients/python/dist/*.whl
           venv/bin/python -c 'import hustings.testing'
           venv/bin/hustings run --help
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: wheel-${{ matrix.os }}
           path: clients/python/dist
@@ -50,13 +51,13 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 10
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
       - uses: PyO3/maturin-action@v1
         with:
           working-directory: clients/python
           command: sdist
           args: --out dist
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: sdist
           path: clients/python/dist

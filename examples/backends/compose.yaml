@@ -7,7 +7,7 @@
 # The containers use the configuration files of this directory, with other addresses.
 services:
   jaeger:
-    image: jaegertracing/jaeger:2.13.0
+    image: jaegertracing/jaeger:2.23.0
     command: ["--config", "/etc/hustings/jaeger.yaml"]
     environment:
       JAEGER_PAGE: 0.0.0.0:16686
