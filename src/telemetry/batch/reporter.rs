@@ -32,7 +32,7 @@ pub(in crate::telemetry) struct Subject {
     pub(in crate::telemetry) endpoint: String,
     /// The credentials to hide in log lines, because a collector may quote one that it refuses.
     pub(in crate::telemetry) secrets: Secrets,
-    /// How exports are encoded, and the variables that change that. Once one has arrived, this is
+    /// The protocol of the exports, and the variable that changes it. Once one has arrived, this is
     /// no longer a possible cause.
     pub(in crate::telemetry) encoding: Option<String>,
     /// The proxy that they go through, and its variable.

@@ -20,7 +20,7 @@ use super::channel::Dial;
 use super::checked_channel::CheckedChannel;
 use super::connect::{Connector, Link};
 use super::post;
-use super::response::of_grpc;
+use super::response::{GZIP_HINT, of_grpc};
 use super::split::split;
 use super::{Destination, tls};
 use crate::host::sync::{Arc, Mutex};
@@ -113,7 +113,7 @@ impl Client {
             client = client.send_compressed(Gzip).accept_compressed(Gzip);
         }
 
-        let response = client.export(self.request(request)).await.map_err(|e| of_grpc(&e))?;
+        let response = client.export(self.request(request)).await.map_err(|e| self.failure(&e))?;
         let partial = response.into_inner().partial_success.unwrap_or_default();
         Ok(Accepted::partly(partial.rejected_spans, partial.error_message))
     }
@@ -128,7 +128,7 @@ impl Client {
             client = client.send_compressed(Gzip).accept_compressed(Gzip);
         }
 
-        let response = client.export(self.request(request)).await.map_err(|e| of_grpc(&e))?;
+        let response = client.export(self.request(request)).await.map_err(|e| self.failure(&e))?;
         let partial = response.into_inner().partial_success.unwrap_or_default();
         Ok(Accepted::partly(partial.rejected_data_points, partial.error_message))
     }
@@ -148,6 +148,13 @@ impl Client {
             self.connection.lock().0 = Connection::default();
         }
         result
+    }
+
+    /// A gRPC server answers `UNIMPLEMENTED` to a compression that it lacks.
+    fn failure(&self, status: &tonic::Status) -> Failure {
+        let may_be_gzip = self.to.route.gzip && status.code() == tonic::Code::Unimplemented;
+        let failure = of_grpc(status);
+        if may_be_gzip { failure.with_hint(GZIP_HINT) } else { failure }
     }
 
     fn channel(&self, dial: &Dial) -> CheckedChannel {

@@ -13,6 +13,7 @@ use tonic::codegen::StdError;
 
 use super::channel::{Stream, Tcp};
 use super::tls::{self, Tls};
+use crate::host::error_text::with_causes;
 use crate::telemetry::otlp::settings::{InvalidSetting, Proxy, Route};
 
 pub(super) struct Connector {
@@ -54,13 +55,19 @@ impl Connector {
                 let tunnel = self.tunnel(proxy).await?;
                 (self.secure(tunnel, &self.collector).await?, None)
             }
-            Some(proxy) => (self.open(&proxy.address).await?, Some(proxy.clone())),
+            Some(proxy) => (self.open_proxy(proxy).await?, Some(proxy.clone())),
         };
         Ok(Link { sender: handshake(stream).await?, reading_proxy })
     }
 
     async fn open(&self, address: &Uri) -> Result<Stream, StdError> {
         self.secure(self.tcp.connect(address).await?, address).await
+    }
+
+    /// Keeps only the error's text, so that nobody takes the proxy's TLS for the collector's.
+    async fn open_proxy(&self, proxy: &Proxy) -> Result<Stream, StdError> {
+        let opened = self.open(&proxy.address).await;
+        opened.map_err(|error| format!("cannot reach the proxy: {}", with_causes(&*error)).into())
     }
 
     async fn secure(&self, stream: Stream, address: &Uri) -> Result<Stream, StdError> {
@@ -77,7 +84,7 @@ impl Connector {
         let mut request = Request::connect(&target).header(HOST, &target).body(Full::default())?;
         authorize(&mut request, proxy);
 
-        let mut sender = handshake(self.open(&proxy.address).await?).await?;
+        let mut sender = handshake(self.open_proxy(proxy).await?).await?;
         let response = sender.send_request(request).await?;
         if !response.status().is_success() {
             return Err(format!("the proxy refuses a tunnel: {}", response.status()).into());

@@ -16,6 +16,9 @@ use crate::telemetry::otlp::settings::{Protocol, Route};
 /// OTLP's limit on a response.
 const RESPONSE_BYTES_MAX: usize = 4 << 20;
 
+const PATH_HINT: &str = "check the path: /v1/traces or /v1/metrics is appended to \
+    OTEL_EXPORTER_OTLP_ENDPOINT, but not to the endpoint of one signal";
+
 /// An export request of OTLP.
 pub(super) trait Message: prost::Message + serde::Serialize {}
 
@@ -45,12 +48,21 @@ pub(super) fn request(
 
 /// Follows no redirect, which would turn the POST into a GET, or take the headers to another host.
 pub(super) async fn send(link: &mut Link, request: Request<Full<Bytes>>) -> ExportResult {
+    let is_compressed = request.headers().contains_key(CONTENT_ENCODING);
     let response = link.send(request).await.map_err(|error| Failure::of_transport(&*error))?;
 
     let (head, body) = response.into_parts();
     let body = Limited::new(body, RESPONSE_BYTES_MAX).collect().await;
     let body = body.map_err(|error| Failure::of_transport(&*error))?;
-    response::of_http(&Response::from_parts(head, body.to_bytes()))
+
+    let status = head.status.as_u16();
+    response::of_http(&Response::from_parts(head, body.to_bytes())).map_err(
+        |failure| match status {
+            400 | 415 if is_compressed => failure.with_hint(response::GZIP_HINT),
+            404 => failure.with_hint(PATH_HINT),
+            _ => failure,
+        },
+    )
 }
 
 fn gzip(body: &[u8]) -> io::Result<Vec<u8>> {

@@ -20,6 +20,8 @@ use crate::telemetry::batch::outcome::{Accepted, ExportResult, Failure, FailureK
 /// The cap on the retry delay that a collector requests (HTTP `Retry-After`, gRPC `RetryInfo`).
 const THROTTLE_MAX: Duration = Duration::from_mins(10);
 
+pub(super) const GZIP_HINT: &str = "OTEL_EXPORTER_OTLP_COMPRESSION=none turns gzip off";
+
 impl Accepted {
     pub(super) fn partly(rejected: i64, message: String) -> Accepted {
         Accepted { rejected: u64::try_from(rejected).unwrap_or(0), message }
@@ -53,6 +55,10 @@ impl Failure {
         let reason = explain_failure(error).unwrap_or_else(|| with_causes(error));
         Failure { kind: FailureKind::Retryable(Duration::ZERO), reason }
     }
+
+    pub(super) fn with_hint(self, hint: &str) -> Failure {
+        Failure { reason: format!("{}; {hint}", self.reason), ..self }
+    }
 }
 
 pub(super) fn of_http(response: &http::Response<Bytes>) -> ExportResult {
@@ -78,9 +84,11 @@ pub(super) fn of_http(response: &http::Response<Bytes>) -> ExportResult {
     };
 
     let message = message_of(header(CONTENT_TYPE).unwrap_or_default(), body);
+    let who =
+        if status == StatusCode::PROXY_AUTHENTICATION_REQUIRED { "proxy" } else { "collector" };
     let reason = match message.as_deref().map(str::trim) {
-        None | Some("") => format!("the collector answers {status}"),
-        Some(message) => format!("the collector answers {status}: {message}"),
+        None | Some("") => format!("the {who} answers {status}"),
+        Some(message) => format!("the {who} answers {status}: {message}"),
     };
     Err(Failure { kind, reason })
 }

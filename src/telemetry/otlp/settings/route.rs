@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use http::{HeaderMap, HeaderName, Uri};
 use opentelemetry_otlp::{
-    OTEL_EXPORTER_OTLP_COMPRESSION, OTEL_EXPORTER_OTLP_PROTOCOL, OTEL_EXPORTER_OTLP_PROTOCOL_GRPC,
+    OTEL_EXPORTER_OTLP_PROTOCOL, OTEL_EXPORTER_OTLP_PROTOCOL_GRPC,
     OTEL_EXPORTER_OTLP_PROTOCOL_HTTP_JSON, OTEL_EXPORTER_OTLP_PROTOCOL_HTTP_PROTOBUF,
     OTEL_EXPORTER_OTLP_TIMEOUT_DEFAULT as TIMEOUT_DEFAULT,
 };
@@ -159,10 +159,9 @@ impl Route {
     /// Describes this route for the messages about a failed export.
     pub(in super::super) fn subject(&self) -> Subject {
         let (protocol, variable) = (keyword(self.protocol), &self.protocol_variable);
-        let mut encoding = format!("the protocol is {protocol}, which {variable} changes");
-        if self.gzip {
-            encoding += &format!("; {OTEL_EXPORTER_OTLP_COMPRESSION}=none turns gzip off");
-        }
+        let other = if self.protocol == Protocol::Grpc { Protocol::Http } else { Protocol::Grpc };
+        let other = keyword(other);
+        let encoding = format!("the protocol is {protocol}, which {variable}={other} changes");
 
         let proxy = self.proxy.as_ref().map(|Proxy { shown, variable, .. }| {
             format!("it goes through the proxy {shown}, from {variable}, unless NO_PROXY lists it")

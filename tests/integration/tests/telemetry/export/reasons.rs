@@ -26,13 +26,41 @@ fn a_wrong_protocol_is_named_with_its_variable() {
 
     let own = "OTEL_EXPORTER_OTLP_TRACES_PROTOCOL";
     for (collector, setting, named) in [
-        (By::Http, (PROTOCOL, ""), format!("the protocol is grpc, which {PROTOCOL} changes")),
-        (By::Grpc, (own, "http/json"), format!("the protocol is http/json, which {own} changes")),
+        (
+            By::Http,
+            (PROTOCOL, ""),
+            format!("the protocol is grpc, which {PROTOCOL}=http/protobuf changes"),
+        ),
+        (
+            By::Grpc,
+            (own, "http/json"),
+            format!("the protocol is http/json, which {own}=grpc changes"),
+        ),
     ] {
         let receiver = collector.receiver();
         let log =
             run(&[(ENDPOINT, &format!("http://{}", receiver.address())), setting, NO_METRICS]);
         assert!(failure(&log).contains(&named), "{log}");
+    }
+}
+
+#[test]
+fn a_hint_is_given_only_for_the_answer_that_it_fits() {
+    if exported() {
+        return;
+    }
+
+    let parts = ["turns gzip off", "check the path", "the proxy answers"];
+    for (status, expected) in
+        [(415, Some(parts[0])), (404, Some(parts[1])), (407, Some(parts[2])), (403, None)]
+    {
+        let receiver = Receiver::http(None);
+        receiver.set(Mode::Page(html(status, &[])));
+
+        let log = run(&[(ENDPOINT, &receiver.address()), (PROTOCOL, "http/protobuf"), NO_METRICS]);
+
+        let found = Vec::from_iter(parts.into_iter().filter(|part| failure(&log).contains(part)));
+        assert_eq!(found, Vec::from_iter(expected), "{log}");
     }
 }
 
