@@ -212,6 +212,33 @@ fn jaeger_shows_each_vote_request_with_its_voter_and_reason() {
     );
 }
 
+/// A calm cluster must keep its signs of life, or nothing shows that it has died.
+#[test]
+#[ignore = "needs jaeger"]
+fn a_calm_cluster_that_is_killed_does_not_read_as_healthy() {
+    let (_jaeger, address, [endpoint, _]) = jaeger();
+    let mut cluster = NodeCluster::plain(&MEMBERS).exporting_to(&endpoint);
+    for id in MEMBERS {
+        cluster.start_with(id, &["--tolerate-pauses", "2000"]);
+    }
+
+    // That takes 75 s.
+    for count in 1..=15 {
+        let signs = || api::search(&address, &service("a"), Some("raft.alive"));
+        wait_for("a sign of life", || signs().filter(|all| all.len() >= count));
+    }
+    for id in MEMBERS {
+        cluster.kill(id);
+    }
+
+    let silent_for = wait_for("the silence", || {
+        let why = tool::run(&["why", "--json", "--jaeger", &address]);
+        let why: serde_json::Value = serde_json::from_slice(&why.stdout).expect("JSON");
+        why["state"]["silent_for_s"].as_f64()
+    });
+    assert!(silent_for < 30.0, "noticed only after {silent_for} s");
+}
+
 /// One member's wall clock is 2 s ahead, and Jaeger shows its spans there. If it moved them, it
 /// would also move a frozen member's late vote into the election. The test exports once by gRPC, and once by HTTP.
 #[test]
