@@ -141,7 +141,7 @@ mod tests {
             "state": "s", "failures": 1, "last_failure": failure, "application": "a",
             "command": {"running": true, "exits": 1, "last_exit": failure},
             // A job may have the name of a public field.
-            "requests": {"admitted": 1, "panicked": 1, "last_panic": error, "check_error": error},
+            "requests": {"admitted": 1, "open": 0, "panicked": 1, "last_panic": error, "check_error": error},
             "jobs": {"state": {"error": error}, "bill": {"error": error}},
         });
         let job = json!({
