@@ -41,7 +41,7 @@ pub(super) use codes::{
 pub(super) use conditions::Reported;
 pub(super) use contact::PendingRequests;
 pub(super) use eras::Era;
-pub(super) use gaps::{Gap, REFUSAL_MIN};
+pub(super) use gaps::Gap;
 pub(super) use history::History;
 pub(super) use incident::{Incident, IncidentKind};
 pub(super) use intervals::{Interval, IntervalKind, Outage};
@@ -53,7 +53,7 @@ pub(super) use phases::{
 };
 pub(super) use process::{Process, SILENCE_MAX};
 pub(super) use range_index::RangeIndex;
-pub(super) use requests::Serving;
+pub(super) use requests::{REFUSAL_MIN, Serving};
 pub(super) use runs::{End, Run};
 pub(super) use series::STREAK_WITHIN;
 pub(super) use state::states;

@@ -192,8 +192,7 @@ impl PushMetricExporter for MetricsExporter {
             }
             Err(Failure { kind, mut reason }) => {
                 if kind == FailureKind::NotFound {
-                    reason += "; check the endpoint and its path (usually /v1/metrics over HTTP), \
-                        or set OTEL_METRICS_EXPORTER=none";
+                    reason += "; to send no metrics, set OTEL_METRICS_EXPORTER=none";
                 }
                 self.restore_loss_counts(metrics);
                 reporter.count("data_point", deltas);

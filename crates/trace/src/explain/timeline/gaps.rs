@@ -10,15 +10,12 @@ use super::job_failures::FailingJob;
 use super::leaderships::Leaderships;
 use super::members::{CLOCK_ERROR, Members};
 use super::process::SILENCE_MAX;
-use super::requests::{self, Serving};
+use super::requests::{self, REFUSAL_MIN, Serving};
 use super::runs::{End, Run};
 use super::series::{PAIR_WITHIN, STREAK_WITHIN};
 use super::work::{Stretch, Work};
 use crate::moment::Moment;
 use crate::{Name, OrderBy};
-
-/// A leader that refuses requests for this long has a fault. One failed check costs less.
-pub(crate) const REFUSAL_MIN: Duration = Duration::from_secs(1);
 
 /// A time without work. A series of failures is one gap, with the runs between them.
 #[derive(Debug, Clone)]

@@ -14,6 +14,9 @@ use crate::moment::Moment;
 use crate::{Fact, Name};
 use hustings::internal::conditions::REQUESTS_JOB;
 
+/// A leader that refuses requests for this long has a fault. One failed check costs less.
+pub(crate) const REFUSAL_MIN: Duration = Duration::from_secs(1);
+
 /// A time in which one leader admitted requests, or had one reason to admit none.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Serving {
@@ -159,7 +162,7 @@ impl Serving {
         match self.state {
             RequestsState::Stopping | RequestsState::Paused => true,
             // A brief set-up is a part of the leader change.
-            RequestsState::SettingUp => self.lasted() >= super::REFUSAL_MIN,
+            RequestsState::SettingUp => self.lasted() >= REFUSAL_MIN,
             _ => self.is_of_check(),
         }
     }

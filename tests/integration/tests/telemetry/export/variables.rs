@@ -193,5 +193,5 @@ fn a_mistyped_metrics_path_is_a_warning() {
     assert_eq!(warnings(&run(&shared)), [""; 0], "a collector for traces only");
     let own = format!("{endpoint}/v2/metrics");
     let log = run(&[shared[0], shared[1], ("OTEL_EXPORTER_OTLP_METRICS_ENDPOINT", &own)]);
-    assert!(warnings(&log).concat().contains("404 Not Found; check the endpoint"), "{log}");
+    assert!(warnings(&log).concat().contains("404 Not Found; check the path"), "{log}");
 }
