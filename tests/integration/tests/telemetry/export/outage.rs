@@ -66,7 +66,7 @@ impl Route {
 fn on_all_routes(mode: Mode, test: impl Fn(&Receiver, Route, &dyn Fn(&str))) {
     by_both(mode, |receiver, exporter| {
         test(receiver, Route::BuiltIn(Box::new(exporter)), &|text| {
-            assert_logged(&receiver.address(), text)
+            assert_logged(&receiver.address(), text);
         });
     });
     if !process::is_child() {
