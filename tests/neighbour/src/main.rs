@@ -12,6 +12,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
     reqwest::Client::builder().build()?;
 
     // rustls would panic if it had a second provider to choose from.
+    #[expect(deprecated, reason = "many libraries still let rustls choose")]
     ClientConfig::builder().with_root_certificates(RootCertStore::empty()).with_no_client_auth();
 
     // With an HTTP feature, the exporter would no longer default to gRPC.

@@ -137,7 +137,8 @@ fn a_trial_fails_handlers_that_panic_but_not_one_panic_or_no_traffic() {
     if is_child() {
         return serve(checked);
     }
-    let replicas = Replicas::start(&[]);
+    // A panic counts once it unwinds, and printing a backtrace can take longer than this trial.
+    let replicas = Replicas::start(&[("RUST_BACKTRACE", "0")]);
     let first = replicas.leader();
     let (idle, unlucky) = ((first + 1) % 3, (first + 2) % 3);
 
