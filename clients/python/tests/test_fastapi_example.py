@@ -20,7 +20,9 @@ def start_jaeger(folder, page, otlp):
 def span(page, trace, name):
     def found():
         result = (http_json(page, f"/api/v3/traces/{trace}") or {}).get("result", {})
-        scopes = [it for resource in result.get("resourceSpans", []) for it in resource["scopeSpans"]]
+        scopes = [
+            it for resource in result.get("resourceSpans", []) for it in resource["scopeSpans"]
+        ]
         return [it for scope in scopes for it in scope["spans"] if name in it["name"]]
 
     return wait_for(f"the span {name} in Jaeger", found)[0]
