@@ -3,6 +3,7 @@
 
 use std::error::Error;
 
+use hustings as _;
 use opentelemetry_otlp::{Protocol, SpanExporter};
 use tokio_rustls::rustls::{ClientConfig, RootCertStore};
 
