@@ -73,6 +73,14 @@ ZONE_STEP = (
 )
 
 ACCEPTED = [
+    # It has a collector of its own, which does not accept gzip.
+    Accepted(
+        "Exports are compressed",
+        Check.RUST_RUN,
+        "cascade",
+        "OTEL_EXPORTER_OTLP_COMPRESSION=none turns gzip off",
+        (Edit(COMMAND, "cascade", "OTEL_EXPORTER_OTLP_COMPRESSION=none cascade"),),
+    ),
     Accepted(SCHEDULES, Check.OLD_PACKAGES, ZONE_TEST, ZONE_SYMPTOM, ZONE_STEP),
     Accepted(SCHEDULES, Check.OLD_MEMBER, ZONE_TEST, ZONE_SYMPTOM, ZONE_STEP),
     Accepted(
