@@ -188,10 +188,9 @@ impl Requests {
     /// Delays this member's stop, but no handover, until the result is dropped. Hold it for the whole
     /// of an answer that needs the leader again at its end, or that is being forwarded.
     ///
-    /// A kept member that is told to stop hands over at once, and fails its readiness probe. It goes
-    /// on voting and naming the leader, for at most
-    /// [`finish_within`](Self::finish_within). If no other member wants to lead, it may lead again.
-    /// It then admits requests, and starts no other job.
+    /// If the member is told to stop meanwhile, it hands over at once, and fails its readiness probe.
+    /// It still votes and names the leader, for at most [`finish_within`](Self::finish_within). If no
+    /// other member wants to lead, it may lead again. It then admits requests, and starts no other job.
     ///
     /// The member leaves as soon as nothing keeps it, and a later call does not bring it back. So keep
     /// it also from the start until your load balancer has noticed the stop.
