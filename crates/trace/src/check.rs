@@ -103,10 +103,7 @@ impl Checker {
     pub fn add(&mut self, record: &Record) {
         // Health reports are not evidence for any rule.
         if let Fact::Alive(_)
-        | Fact::Condition { .. }
-        | Fact::ConditionDetails(_)
-        | Fact::PeerError { .. }
-        | Fact::ElectionTrace { .. }
+        | Fact::Condition(_)
         | Fact::WorkDropped { .. }
         | Fact::WorkOutcome { .. }
         | Fact::JobAttempt(_)

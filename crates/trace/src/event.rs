@@ -31,7 +31,7 @@ impl Event {
     /// Returns the JSON representation.
     #[must_use]
     pub fn to_json(&self) -> Value {
-        let Record { who, term, source, fact, .. } = &self.record;
+        let Record { who, term, source, .. } = &self.record;
         json!({
             "at": self.at.to_string(),
             "at_unix_ns": self.at.0,
@@ -40,16 +40,29 @@ impl Event {
             "node": &*who.node,
             "incarnation": who.incarnation,
             "term": term,
-            "says": fact.told(*term),
+            "says": self.describe(),
             "source": source.to_string(),
         })
+    }
+
+    /// Describes the fact, with the details that a chart has no room for.
+    fn describe(&self) -> String {
+        let Record { term, fact, .. } = &self.record;
+        let told = fact.told(*term);
+        match fact {
+            Fact::Condition(it) if it.holds => format!("{told} (severity: {})", it.severity.code()),
+            Fact::PeerLost { error: Some(error), .. } => format!("{told} (error: {error})"),
+            Fact::LeaderKnown { trace_id: Some(id), .. } => {
+                format!("{told} (election trace: {:032x})", **id)
+            }
+            _ => told,
+        }
     }
 }
 
 /// `11:13:59.593  a#1  campaigns: connection to the leader lost`
 impl fmt::Display for Event {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Record { who, term, fact, .. } = &self.record;
-        write!(f, "{}  {who}  {}", self.at.clock(), fact.told(*term))
+        write!(f, "{}  {}  {}", self.at.clock(), self.record.who, self.describe())
     }
 }

@@ -4,8 +4,10 @@ mod parts;
 
 use std::time::Duration;
 
-pub use self::parts::{Ballot, JobAttempt, LogId, Peer, Progress, Role, SignOfLife, Timeout};
-pub(super) use self::parts::{ConditionDetails, OmittedAttempts};
+pub(super) use self::parts::OmittedAttempts;
+pub use self::parts::{
+    Ballot, Condition, JobAttempt, LogId, Peer, Progress, Role, SignOfLife, Timeout,
+};
 use super::Name;
 
 /// An event on a node. Reasons, causes and outcomes are telemetry codes, such as `already_voted`.
@@ -207,9 +209,13 @@ pub enum Fact {
         term: u64,
     },
     /// The node learned of a leader, which may be itself.
+    #[non_exhaustive]
     LeaderKnown {
         /// The leader.
         leader: Name,
+        /// The id of the election's trace, if that is exported. Journals only.
+        // Boxed, because the alignment of a `u128` would make every fact larger.
+        trace_id: Option<Box<u128>>,
     },
     /// The node knows no leader any more.
     LeaderLost {
@@ -374,6 +380,7 @@ pub enum Fact {
     /// A periodic status report.
     Alive(Box<SignOfLife>),
     /// A leader lost a follower, or a candidate a voter. Recorded again if the cause changes.
+    #[non_exhaustive]
     PeerLost {
         /// The peer.
         peer: Name,
@@ -381,6 +388,8 @@ pub enum Fact {
         cause: Name,
         /// The time since its last response; `None` if it never responded to this process.
         silent_for: Option<Duration>,
+        /// The error that the member saw, if it saw one.
+        error: Option<Name>,
     },
     /// A lost peer answers again.
     PeerRegained {
@@ -388,16 +397,7 @@ pub enum Fact {
         peer: Name,
     },
     /// A condition began, changed or ended.
-    Condition {
-        /// Its code: `no_quorum`, `other_cluster`.
-        condition: Name,
-        /// `false` if it ended.
-        holds: bool,
-        /// The peers that it concerns, each with a cause code.
-        peers: Box<[(Name, Name)]>,
-        /// The condition in words, with addresses and the names of other clusters.
-        text: Name,
-    },
+    Condition(Box<Condition>),
     /// `while_leader` dropped work that had not returned.
     WorkDropped {
         /// The term under which the work began.
@@ -569,22 +569,6 @@ pub enum Fact {
         by: Name,
         /// The due time of the run that it starts or cancels, in RFC 3339.
         due: Option<Name>,
-    },
-    /// Follows each [`Fact::Condition`], with opaque details for `hustings why`.
-    ConditionDetails(Box<ConditionDetails>),
-    /// Follows a [`Fact::PeerLost`], with the error that the member saw.
-    #[non_exhaustive]
-    PeerError {
-        /// The peer.
-        peer: Name,
-        /// The error's text.
-        error: Name,
-    },
-    /// Follows a journal's [`Fact::LeaderKnown`] if the election is exported.
-    #[non_exhaustive]
-    ElectionTrace {
-        /// The id of the election's trace.
-        trace_id: Box<u128>,
     },
     /// The member began to stop.
     #[non_exhaustive]

@@ -138,7 +138,7 @@ impl LineParser<'_> {
     fn report(&mut self, line: &Fields<'_>, term: u64, wall: u64, at: u64) -> Option<()> {
         let state = report::state(line, &self.processes.current()?.who.node, self.names)?;
         match report::of_line(line, Some(&state), self.names) {
-            Some(facts) => self.emit_report(facts, term, Some(&state), wall, at),
+            Some(fact) => self.emit_report(fact, term, Some(state), wall, at),
             // Later releases may add kinds of report with this key, which readers must skip.
             None if line.number(AT_TERM).is_some() => {}
             None => return None,
@@ -181,8 +181,8 @@ impl LineParser<'_> {
         }
 
         if line.get("job").is_some() {
-            let facts = report::of_line(line, None, self.names)?;
-            self.emit_report(facts, term, None, wall, at);
+            let fact = report::of_line(line, None, self.names)?;
+            self.emit_report(fact, term, None, wall, at);
         }
         Some(())
     }
@@ -199,8 +199,8 @@ impl LineParser<'_> {
         let (first, sequence) = range("omitted").unzip();
 
         for loss in line.list("losses") {
-            let facts = report::of_line(loss.fields()?, None, self.names)?;
-            self.emit_report(facts, term, None, wall, at);
+            let fact = report::of_line(loss.fields()?, None, self.names)?;
+            self.emit_report(fact, term, None, wall, at);
         }
 
         let jobs = line.list("attempts").iter().filter_map(|sums| self.attempts(sums.fields()?));
@@ -233,52 +233,43 @@ impl LineParser<'_> {
 
     fn event(&mut self, event: &Event<'_>, fields: &Fields<'_>) -> Option<()> {
         let process = self.processes.current()?;
-        let fact = KindReader { event, fields, names: self.names, process }.fact();
+        let mut fact = KindReader { event, fields, names: self.names, process }.fact();
+        if let Fact::LeaderKnown { trace_id, .. } = &mut fact {
+            *trace_id = self.election_trace(fields).map(Box::new);
+        }
+
         let state = Role::of(event.role).map(|role| State {
             role,
             leader: event.leader.map(|name| self.names.get(name)),
             voted_for: event.voted_for.map(|name| self.names.get(name)),
         });
-        let (sequence, term) = (Some(event.sequence), Some(event.term));
-        let election = matches!(fact, Fact::LeaderKnown { .. }).then(|| fields.get("election"));
-        let record =
-            Record { sequence, term, state, ..self.record(event.wall, Some(event.at), fact) };
+        let record = Record {
+            sequence: Some(event.sequence),
+            term: Some(event.term),
+            state,
+            ..self.record(event.wall, Some(event.at), fact)
+        };
         self.processes.emit(record, self.on_record);
-
-        // The context is empty if the leader sent none.
-        if let Some(context) = election.flatten().filter(|context| context.text() != Some("")) {
-            self.election_trace(event, context);
-        }
         Some(())
     }
 
-    /// Reads the W3C `traceparent` of an election. Only a sampled trace can be looked up.
-    fn election_trace(&mut self, event: &Event<'_>, context: &Value<'_>) {
+    /// Reads the trace id from the W3C `traceparent` of an election. Returns `None` unless the
+    /// trace is sampled, because only then can it be looked up.
+    fn election_trace(&mut self, fields: &Fields<'_>) -> Option<u128> {
         const SAMPLED: u128 = 1;
-        let Some((trace_id, flags)) = context.text().and_then(ids::traceparent) else {
-            return (self.on_record)(Err(self.place.flaw(INVALID_TRACE)));
-        };
 
-        if flags & SAMPLED != 0 {
-            let fact = Fact::ElectionTrace { trace_id: trace_id.into() };
-            let record = self.record(event.wall, Some(event.at), fact);
-            self.processes.emit(Record { term: Some(event.term), ..record }, self.on_record);
-        }
+        // The context is empty if the leader sent none.
+        let context = fields.get("election").filter(|context| context.text() != Some(""))?;
+        let Some((trace_id, flags)) = context.text().and_then(ids::traceparent) else {
+            (self.on_record)(Err(self.place.flaw(INVALID_TRACE)));
+            return None;
+        };
+        (flags & SAMPLED != 0).then_some(trace_id)
     }
 
-    fn emit_report(
-        &mut self,
-        facts: report::Facts,
-        term: u64,
-        state: Option<&State>,
-        wall: u64,
-        at: u64,
-    ) {
-        for fact in facts {
-            let record = self.record(Some(wall), Some(at), fact);
-            let record = Record { term: Some(term), state: state.cloned(), ..record };
-            self.processes.emit(record, self.on_record);
-        }
+    fn emit_report(&mut self, fact: Fact, term: u64, state: Option<State>, wall: u64, at: u64) {
+        let record = Record { term: Some(term), state, ..self.record(Some(wall), Some(at), fact) };
+        self.processes.emit(record, self.on_record);
     }
 
     fn emit(&mut self, wall: Option<u64>, local: Option<u64>, fact: Fact) {

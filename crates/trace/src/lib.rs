@@ -92,7 +92,9 @@ use std::sync::Arc;
 pub use check::{Alarm, Checker, Judgement, Missing, Outcome, Overall, Proof, Report, Verdict};
 #[cfg(feature = "otel-sdk")]
 pub use collected_spans::to_json;
-pub use fact::{Ballot, Fact, JobAttempt, LogId, Peer, Progress, Role, SignOfLife, Timeout};
+pub use fact::{
+    Ballot, Condition, Fact, JobAttempt, LogId, Peer, Progress, Role, SignOfLife, Timeout,
+};
 pub use input::{Evidence, Reader};
 pub use moment::Moment;
 pub use name::Name;

@@ -1,10 +1,8 @@
 //! Converts the reports in journal lines and spans to facts. `src/observe/reports.rs` declares their fields.
 
-use std::iter::{Chain, Once, once};
-use std::option;
 use std::time::Duration;
 
-use super::fact::{ConditionDetails, Fact, JobAttempt, Peer, Progress, Role, SignOfLife};
+use super::fact::{Condition, Fact, JobAttempt, Peer, Progress, Role, SignOfLife};
 use super::name::{Name, Names};
 use super::span::Span;
 use super::value::Fields;
@@ -16,9 +14,6 @@ use hustings::internal::reports::{
 
 /// The span that covers an attempt of a job. It is the only record of a success.
 const JOB_SPAN: &str = "raft.job";
-
-/// The fact of a report and, for a condition, its details.
-pub(super) type Facts = Chain<Once<Fact>, option::IntoIter<Fact>>;
 
 /// Parses the member's role, leader and vote from a report line. A sign of life has the role under
 /// `alive`. A leader does not name itself, and `vote` is omitted if it went to the leader.
@@ -32,11 +27,7 @@ pub(super) fn state(line: &Fields<'_>, node: &Name, names: &mut Names) -> Option
 }
 
 /// Returns `None` if the kind is unknown, or a required field is missing.
-pub(super) fn of_line(
-    line: &Fields<'_>,
-    state: Option<&State>,
-    names: &mut Names,
-) -> Option<Facts> {
+pub(super) fn of_line(line: &Fields<'_>, state: Option<&State>, names: &mut Names) -> Option<Fact> {
     let mut report = Report::read(line)?;
 
     // A leader that a sign of life does not list is in contact.
@@ -53,13 +44,13 @@ pub(super) fn of_line(
             release: release.filter(|it| *it != env!("CARGO_PKG_VERSION")).map(|it| names.get(it)),
             ..sign_of_life(sign, state?, names)
         };
-        return Some(once(Fact::Alive(Box::new(sign))).chain(None));
+        return Some(Fact::Alive(Box::new(sign)));
     }
-    facts(report, state, names)
+    fact(report, state, names)
 }
 
 /// Returns `None` if the span is no report, or a required field is missing.
-pub(super) fn of_span(span: &Span<'_>, names: &mut Names) -> Option<Facts> {
+pub(super) fn of_span(span: &Span<'_>, names: &mut Names) -> Option<Fact> {
     let mut report = Report::read(span)?;
     if let (Report::JobAttempt(attempt), JOB_SPAN) = (&mut report, span.name) {
         attempt.ran = attempt.ran.or(span.end.checked_sub(span.start).map(Duration::from_nanos));
@@ -68,39 +59,24 @@ pub(super) fn of_span(span: &Span<'_>, names: &mut Names) -> Option<Facts> {
     let role = span.attributes.text("raft.role").and_then(Role::of);
     let leader = span.attributes.text("raft.leader.id").map(|leader| names.get(leader));
     let state = role.map(|role| State { role, leader, voted_for: None });
-    facts(report, state.as_ref(), names)
-}
-
-fn facts(mut report: Report, state: Option<&State>, names: &mut Names) -> Option<Facts> {
-    legacy::complete(&mut report);
-    let details = match &report {
-        Report::Condition(condition) => Some(details(condition, names)),
-        Report::PeerLost(reports::PeerLost { peer, error: Some(error), .. }) => {
-            Some(Fact::PeerError { peer: names.get(peer), error: error.as_str().into() })
-        }
-        _ => None,
-    };
-    Some(once(fact(report, state, names)?).chain(details))
+    fact(report, state.as_ref(), names)
 }
 
 #[allow(clippy::too_many_lines, reason = "a table")]
-fn fact(report: Report, state: Option<&State>, names: &mut Names) -> Option<Fact> {
+fn fact(mut report: Report, state: Option<&State>, names: &mut Names) -> Option<Fact> {
+    legacy::complete(&mut report);
+
     let is_stall = matches!(report, Report::WorkStalled(_));
     Some(match report {
         Report::Alive(sign) => Fact::Alive(Box::new(sign_of_life(sign, state?, names))),
-        Report::PeerLost(reports::PeerLost { peer, cause, silent_for, .. }) => {
-            Fact::PeerLost { peer: names.get(&peer), cause: names.get(&cause), silent_for }
-        }
+        Report::PeerLost(lost) => Fact::PeerLost {
+            peer: names.get(&lost.peer),
+            cause: names.get(&lost.cause),
+            silent_for: lost.silent_for,
+            error: lost.error.as_deref().map(Into::into),
+        },
         Report::PeerRegained(regained) => Fact::PeerRegained { peer: names.get(&regained.peer) },
-        Report::Condition(condition) => {
-            let peers = condition.peers.iter().filter_map(|word| word.split_once('='));
-            Fact::Condition {
-                condition: names.get(&condition.kind),
-                holds: condition.holds,
-                peers: peers.map(|(node, cause)| (names.get(node), names.get(cause))).collect(),
-                text: condition.text.as_str().into(),
-            }
-        }
+        Report::Condition(condition) => Fact::Condition(Box::new(condition_of(&condition, names))),
         Report::WorkDropped(reports::WorkDropped { cause, term, drain_limit }) => {
             Fact::WorkDropped { term, cause: names.get(&cause), drain_limit }
         }
@@ -195,10 +171,10 @@ fn fact(report: Report, state: Option<&State>, names: &mut Names) -> Option<Fact
     })
 }
 
-fn details(condition: &reports::Condition, names: &mut Names) -> Fact {
+fn condition_of(condition: &reports::Condition, names: &mut Names) -> Condition {
     let clocks = condition.clocks_ahead_ms.iter().filter_map(|word| word.split_once('='));
     let peers = condition.peers.iter().filter_map(|word| word.split_once('='));
-    Fact::ConditionDetails(Box::new(ConditionDetails {
+    Condition {
         condition: names.get(&condition.kind),
         holds: condition.holds,
         text: condition.text.as_str().into(),
@@ -206,13 +182,13 @@ fn details(condition: &reports::Condition, names: &mut Names) -> Fact {
         blocks_rollout: condition.blocks_rollout,
         lasted: condition.lasted,
         cause: condition.cause.as_ref().map(|cause| names.get(cause)),
-        peers: peers.map(|(node, _)| names.get(node)).collect(),
+        peers: peers.map(|(node, cause)| (names.get(node), names.get(cause))).collect(),
         jobs: condition.jobs.iter().map(|job| names.get(job)).collect(),
         blocked_jobs: condition.blocked_jobs.iter().map(|job| names.get(job)).collect(),
         clocks_ahead_ms: clocks
             .filter_map(|(node, ahead)| Some((names.get(node), ahead.parse().ok()?)))
             .collect(),
-    }))
+    }
 }
 
 fn sign_of_life(sign: reports::Alive, state: &State, names: &mut Names) -> SignOfLife {

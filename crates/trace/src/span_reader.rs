@@ -91,12 +91,14 @@ fn read_facts(
     mut emit: impl FnMut(u64, Option<u64>, Option<u64>, Fact),
 ) {
     // A report, such as a sign of life or a job's attempt, has no events.
-    if let Some(facts) = report::of_span(span, names) {
+    if let Some(fact) = report::of_span(span, names) {
         let at = if span.name == "raft.job" { span.end } else { span.start };
-        let commit = span.attributes.entry("raft.committed").map(|entry| Fact::Committed { entry });
-        return facts
-            .chain(commit)
-            .for_each(|fact| emit(at, None, span.attributes.number(TERM), fact));
+        let term = span.attributes.number(TERM);
+        emit(at, None, term, fact);
+        if let Some(entry) = span.attributes.entry("raft.committed") {
+            emit(at, None, term, Fact::Committed { entry });
+        }
+        return;
     }
 
     // The span's start.
@@ -411,7 +413,9 @@ impl<'t> FactReader<'t> {
                 work_running: attributes.flag("raft.work.running")?,
             },
             "raft.resigned" => Fact::Resigned { term: attributes.number("raft.term.resigned")? },
-            "raft.leader.changed" => Fact::LeaderKnown { leader: self.name("raft.leader.id")? },
+            "raft.leader.changed" => {
+                Fact::LeaderKnown { leader: self.name("raft.leader.id")?, trace_id: None }
+            }
             "raft.leader.lost" => Fact::LeaderLost {
                 leader: self.name("raft.leader.previous")?,
                 term: attributes.number("raft.term.previous")?,

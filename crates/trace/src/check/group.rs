@@ -180,7 +180,7 @@ impl Group {
             | Fact::WorkStarted
             | Fact::GuardRevoked { .. }
             | Fact::LeadershipEnded { .. } => self.add_leader(record, process),
-            Fact::LeaderKnown { leader } => {
+            Fact::LeaderKnown { leader, .. } => {
                 let Some(term) = record.term else { return };
                 let followed = &mut self.terms.entry(term).or_default().followed;
                 if !followed.iter().any(|(known, _)| known == leader) {

@@ -70,7 +70,7 @@ impl Hints {
     pub(super) fn add(&mut self, record: &Record, at: Stamp) {
         let term = record.term.unwrap_or(0);
         match &record.fact {
-            Fact::ConditionDetails(details) if details.holds => {
+            Fact::Condition(details) if details.holds => {
                 for (peer, millis) in &details.clocks_ahead_ms {
                     let ahead = Nanos::from(*millis) * MILLISECOND;
                     self.reported_peers.insert(peer.clone());
@@ -86,7 +86,7 @@ impl Hints {
                 let silence = self.lost.remove(peer).map(|(lost, before)| at.since(lost) + before);
                 push(&mut self.returns, Return { at, term, peer: peer.clone(), silence });
             }
-            Fact::LeaderKnown { leader }
+            Fact::LeaderKnown { leader, .. }
                 if self.joined.as_ref().is_none_or(|(known, ..)| at.since(*known) < 0) =>
             {
                 self.joined = Some((at, term, leader.clone()));

@@ -132,7 +132,7 @@ impl Readings {
         let begins_trace = matches!(
             record.fact,
             Fact::Alive(_)
-                | Fact::Condition { .. }
+                | Fact::Condition(_)
                 | Fact::Started { .. }
                 | Fact::ElectionStarted { .. }
                 | Fact::VoteCast { .. }

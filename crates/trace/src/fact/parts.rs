@@ -190,20 +190,24 @@ pub struct OmittedAttempts {
     pub(crate) missed: u64,
 }
 
-/// A member's rating of a condition, and what the condition concerns.
+/// A member's report that a condition began, changed or ended.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
-pub struct ConditionDetails {
-    pub(crate) condition: Name,
-    pub(crate) holds: bool,
-    pub(crate) text: Name,
+pub struct Condition {
+    /// Its code: `no_quorum`, `other_cluster`.
+    pub condition: Name,
+    /// `false` if it ended.
+    pub holds: bool,
+    /// The peers that it concerns, each with a cause code.
+    pub peers: Box<[(Name, Name)]>,
+    /// The condition in words, with addresses and the names of other clusters.
+    pub text: Name,
     pub(crate) severity: Severity,
     pub(crate) blocks_rollout: bool,
     /// The time since it began. Older records lack it.
     pub(crate) lasted: Option<Duration>,
     /// A code for a case with its own remedy, such as `expired` for a certificate.
     pub(crate) cause: Option<Name>,
-    pub(crate) peers: Box<[Name]>,
     pub(crate) jobs: Box<[Name]>,
     /// The overdue jobs that wait for their own previous run.
     pub(crate) blocked_jobs: Box<[Name]>,

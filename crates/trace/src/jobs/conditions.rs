@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::JobHistory;
 use crate::explain::{Event, History, Moment};
-use crate::fact::ConditionDetails;
+use crate::fact::Condition;
 use crate::time::Band;
 use crate::{Fact, Name};
 use hustings::internal::conditions::ConditionKind::{self, WorkSilent, WorkStalled, WorkStuck};
@@ -15,7 +15,7 @@ const HANGS: [ConditionKind; 3] = [WorkSilent, WorkStalled, WorkStuck];
 /// One member's conditions that hold, each with its start.
 #[derive(Default)]
 struct ActiveConditions<'h> {
-    conditions: Vec<(Moment, &'h ConditionDetails)>,
+    conditions: Vec<(Moment, &'h Condition)>,
     last_record: Moment,
 }
 
@@ -49,7 +49,7 @@ impl<'h> ActiveConditions<'h> {
         }
 
         let ended = self.conditions.extract_if(.., |(_, held)| match fact {
-            Fact::ConditionDetails(details) => details.condition == held.condition,
+            Fact::Condition(details) => details.condition == held.condition,
             Fact::Alive(sign) => !sign.conditions.contains(&held.condition),
             _ => matches!(fact, Fact::Started { .. }),
         });
@@ -59,7 +59,7 @@ impl<'h> ActiveConditions<'h> {
             add_interval(jobs, details, Band::new(since.0, self.last_record.0));
         }
 
-        if let Fact::ConditionDetails(details) = fact
+        if let Fact::Condition(details) = fact
             && details.holds
         {
             // Backdate a new condition to its start. Not so an update, which may name further jobs.
@@ -69,7 +69,7 @@ impl<'h> ActiveConditions<'h> {
     }
 }
 
-fn add_interval(jobs: &mut BTreeMap<Name, JobHistory>, details: &ConditionDetails, time: Band) {
+fn add_interval(jobs: &mut BTreeMap<Name, JobHistory>, details: &Condition, time: Band) {
     let is_hang = HANGS.iter().any(|kind| details.condition == kind.code());
     for job in &details.jobs {
         let times = &mut jobs.entry(job.clone()).or_default().times;

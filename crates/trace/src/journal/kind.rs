@@ -106,7 +106,7 @@ impl KindReader<'_> {
                 missing: self.names_of("missing", Some("voter")),
             },
             "resigned" => Fact::Resigned { term: fields.number("resigned_term")? },
-            "leader_changed" => Fact::LeaderKnown { leader: self.name("leader")? },
+            "leader_changed" => Fact::LeaderKnown { leader: self.name("leader")?, trace_id: None },
             "leader_lost" => Fact::LeaderLost {
                 leader: self.name("leader")?,
                 term: fields.number("leader_term")?,

@@ -241,15 +241,8 @@ fn event(fact: &Fact, in_term: &str) -> String {
         }
         Fact::WorkDropped { term, cause, .. } => format!("drops work of T{term}: {}", plain(cause)),
         Fact::PeerRegained { peer } => format!("reaches {peer} again"),
-        Fact::Condition { holds: true, text, .. } => format!("warns: {text}"),
-        Fact::Condition { condition, .. } => format!("condition ended: {}", plain(condition)),
-        Fact::ElectionTrace { trace_id } => {
-            format!("the trace of that election is {:032x}", **trace_id)
-        }
-        Fact::PeerError { peer, error } => format!("its error for {peer}: {error}"),
-        Fact::ConditionDetails(details) => {
-            format!("rates {} as a {}", plain(&details.condition), details.severity.code())
-        }
+        Fact::Condition(it) if it.holds => format!("warns: {}", it.text),
+        Fact::Condition(it) => format!("condition ended: {}", plain(&it.condition)),
         Fact::JobAttempt(attempt) => attempt.to_string(),
         Fact::JobDeclared { job, schedule, before } => match (schedule, before) {
             (Some(now), Some(before)) => format!("declares job {job} as {now} (was {before})"),
@@ -348,7 +341,7 @@ fn event(fact: &Fact, in_term: &str) -> String {
             format!("leadership of T{term} ends after {lasted}: {cause}{missing}")
         }
         Fact::Resigned { term } => format!("resigns from T{term}"),
-        Fact::LeaderKnown { leader } => format!("follows leader {leader}{in_term}"),
+        Fact::LeaderKnown { leader, .. } => format!("follows leader {leader}{in_term}"),
         Fact::LeaderLost { leader, term, contact_age, cause } => format!(
             "loses leader {leader} of T{term}: {}, last heard {} ago",
             plain(cause),

@@ -59,7 +59,7 @@ pub(super) fn messages(group: &GroupChart, election: &Election) -> Vec<Message> 
                 sent = handed.take();
             }
             Fact::Elected { .. } => _ = elected_at.insert(node, at),
-            Fact::LeaderKnown { leader } if leader != node => {
+            Fact::LeaderKnown { leader, .. } if leader != node => {
                 sent = elected_at.get(leader).map(|at| (leader, *at));
             }
             Fact::Acknowledged { leader, .. } => _ = acked_at.insert((node, leader), at),

@@ -291,7 +291,7 @@ fn is_rare(fact: &Fact) -> bool {
             | Fact::Stopped { .. }
             | Fact::Paused { .. }
             | Fact::Alarm { .. }
-            | Fact::Condition { .. }
+            | Fact::Condition(_)
             | Fact::PeerLost { .. }
             | Fact::PeerRegained { .. }
             | Fact::WorkDropped { .. }
@@ -305,14 +305,11 @@ fn is_rare(fact: &Fact) -> bool {
     )
 }
 
-/// Whether an event is a status report, or repeats a condition or a vote response.
+/// Whether an event is a status report, or repeats a vote response.
 fn is_noise(event: &Event) -> bool {
     let record = &event.record;
     match &record.fact {
-        Fact::Alive(_)
-        | Fact::ConditionDetails(_)
-        | Fact::PeerError { .. }
-        | Fact::ElectionTrace { .. } => true,
+        Fact::Alive(_) => true,
         Fact::VoteCounted { .. } => record.source.span.is_some() && record.sequence.is_some(),
         _ => false,
     }

@@ -219,7 +219,7 @@ fn each_line_of_a_recent_journal_is_readable_alone() {
     assert!(has(|fact| matches!(fact, Fact::Alive(_))));
     assert!(has(|fact| matches!(fact, Fact::PeerLost { .. })));
     assert!(has(|fact| matches!(fact, Fact::PeerRegained { .. })));
-    assert!(has(|fact| matches!(fact, Fact::Condition { .. })));
+    assert!(has(|fact| matches!(fact, Fact::Condition(_))));
 }
 
 #[test]

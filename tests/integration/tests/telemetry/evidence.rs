@@ -177,7 +177,7 @@ fn is_measured(peer: &Peer) -> bool {
 
 fn loss_of(at: usize) -> impl Fn(&Fact) -> Option<(String, Option<Duration>)> {
     move |fact| match fact {
-        Fact::PeerLost { peer, cause, silent_for } if *peer == name(at).as_str() => {
+        Fact::PeerLost { peer, cause, silent_for, .. } if *peer == name(at).as_str() => {
             Some((cause.to_string(), *silent_for))
         }
         _ => None,
@@ -228,7 +228,10 @@ pub(crate) async fn a_leader_reports_a_follower_that_is_cut_off_returns_and_dies
 
     cluster.network.heal_all();
     cluster.next(leader, known, return_of(follower)).await;
-    let ends = |fact: &Fact| matches!(fact, Fact::Condition { condition, holds: false, .. } if *condition == "no_quorum");
+    let ends = |fact: &Fact| match fact {
+        Fact::Condition(it) => !it.holds && it.condition == "no_quorum",
+        _ => false,
+    };
     cluster.next(follower, 0, |fact| ends(fact).then_some(())).await;
 
     let known = cluster.journal(leader).len();
@@ -246,8 +249,8 @@ pub(crate) async fn a_member_that_reaches_nobody_reports_from_its_start() {
     assert_eq!(cluster.next(0, 0, loss_of(2)).await, ("connection_refused".to_owned(), None));
     let waits_for = |count: usize| {
         move |fact: &Fact| match fact {
-            Fact::Condition { condition, holds: true, peers, text } if peers.len() == count => {
-                Some((condition.to_string(), peers[count - 1].clone(), text.to_string()))
+            Fact::Condition(it) if it.holds && it.peers.len() == count => {
+                Some((it.condition.to_string(), it.peers[count - 1].clone(), it.text.to_string()))
             }
             _ => None,
         }
@@ -451,7 +454,7 @@ pub(crate) async fn a_lost_peer_is_recorded_with_the_transport_s_own_error() {
     fails.store(true, Ordering::Relaxed);
 
     let error_of = |fact: &Fact| match fact {
-        Fact::PeerError { error, .. } => Some(error.to_string()),
+        Fact::PeerLost { error: Some(error), .. } => Some(error.to_string()),
         _ => None,
     };
     let error = recorded.next(leader, 0, error_of).await;

@@ -294,7 +294,7 @@ async fn why_does_not_blame_the_leader_if_only_its_signs_of_life_list_the_condit
 
     let [text] = until_all_say(&["DEGRADED"], || {
         let [mut records, _] = cluster.records();
-        records.retain(|it| !matches!(it.fact, Fact::Condition { .. } | Fact::ConditionDetails(_)));
+        records.retain(|it| !matches!(it.fact, Fact::Condition(_)));
         [why(records, "main")]
     })
     .await;
@@ -374,7 +374,7 @@ async fn a_first_start_a_normal_admission_and_a_lagging_record_raise_nothing() {
     cluster.network.heal_all();
     cluster.why_says("main", &["HEALTHY", "spare 2"]).await;
     for record in cluster.records().concat() {
-        let Fact::Condition { condition, .. } = &record.fact else { continue };
-        assert_ne!(&**condition, "disk_not_admitted", "{record:?}");
+        let Fact::Condition(report) = &record.fact else { continue };
+        assert_ne!(&*report.condition, "disk_not_admitted", "{record:?}");
     }
 }

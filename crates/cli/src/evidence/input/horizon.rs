@@ -119,7 +119,7 @@ fn is_incident(fact: &Fact) -> bool {
         | Fact::LeadershipEnded { .. }
         | Fact::PeerLost { .. }
         | Fact::PeerRegained { .. }
-        | Fact::Condition { .. }
+        | Fact::Condition(_)
         | Fact::Alarm { .. }
         | Fact::WorkOutcome { .. }
         | Fact::WorkDropped { .. }

@@ -243,7 +243,7 @@ fn are_in_contact(voters: &BTreeSet<Name>, era: &Era, recent: &[Event]) -> bool 
                 in_contact.extend(peers.map(|peer| &peer.node).chain([event.node()]));
             }
             // The first signs of life come a second after an election.
-            Fact::LeaderKnown { leader } if event.record.term == Some(era.term) => {
+            Fact::LeaderKnown { leader, .. } if event.record.term == Some(era.term) => {
                 in_contact.extend([event.node(), leader]);
             }
             _ => {}

@@ -376,7 +376,7 @@ impl<'h> IncidentContext<'h> {
         let events = self.history.during(since, self.until.after(2 * self.timeout)).iter();
         let delivered = events.filter_map(|event| {
             let (from, is_answer) = match &event.record.fact {
-                Fact::VoteCast { candidate: from, .. } | Fact::LeaderKnown { leader: from } => {
+                Fact::VoteCast { candidate: from, .. } | Fact::LeaderKnown { leader: from, .. } => {
                     (from, false)
                 }
                 Fact::VoteCounted { voter: from, .. }

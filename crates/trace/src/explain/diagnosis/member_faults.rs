@@ -475,7 +475,7 @@ impl<'h> IncidentContext<'h> {
         self.events.iter().flat_map(|event| {
             let raised: Vec<(&Name, Option<&Name>)> = match &event.record.fact {
                 Fact::Alarm { alarm, about } => vec![(alarm, about.as_ref())],
-                Fact::Condition { condition, holds: true, .. } => vec![(condition, None)],
+                Fact::Condition(it) if it.holds => vec![(&it.condition, None)],
                 Fact::Alive(sign) => sign.conditions.iter().map(|code| (code, None)).collect(),
                 _ => Vec::new(),
             };

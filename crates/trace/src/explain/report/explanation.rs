@@ -79,7 +79,9 @@ impl IncidentContext<'_> {
         let term = self.after.map(|era| era.term);
         of_span.or_else(|| {
             self.events.iter().find_map(|event| match &event.record.fact {
-                Fact::ElectionTrace { trace_id } if event.record.term == term => Some(**trace_id),
+                Fact::LeaderKnown { trace_id: Some(id), .. } if event.record.term == term => {
+                    Some(**id)
+                }
                 _ => None,
             })
         })

@@ -82,7 +82,7 @@ impl Health {
         let peers = alike.clone().filter_map(|it| it.details.as_ref()).flat_map(|it| &it.peers);
 
         Some(advice::remedy(&Situation {
-            peers: peers.map(|it| &**it).collect(),
+            peers: peers.map(|(peer, _)| &**peer).collect(),
             jobs: condition.jobs().iter().map(|it| &**it).collect(),
             leader: self.leader.as_ref().map(|(leader, _)| &**leader),
             case: self.case_of(kind, condition, wait),

@@ -7,7 +7,7 @@ use super::members::Members;
 use super::process::SILENCE_MAX;
 use super::range_index::RangeIndex;
 use crate::event::Event;
-use crate::fact::ConditionDetails;
+use crate::fact::Condition;
 use crate::moment::Moment;
 use crate::{Fact, Name, Role};
 use hustings::internal::conditions::{CAUSE_FOLLOWER_DISK, ConditionKind, Severity};
@@ -37,8 +37,10 @@ pub(crate) struct Reported {
     pub(crate) is_of_follower_disks: bool,
     /// Whether such a disk is that of a second process. The follower itself then votes.
     pub(crate) is_of_second_process: bool,
+    /// The followers with such a disk. A sign of life does not name them.
+    followers: Box<[Name]>,
     /// `None` if only signs of life (the periodic status reports) list it.
-    pub(crate) details: Option<Box<ConditionDetails>>,
+    pub(crate) details: Option<Box<Condition>>,
 }
 
 impl Conditions {
@@ -76,10 +78,8 @@ fn reported(events: &[Event], members: &Members) -> Vec<Reported> {
     for event in events {
         let (codes, details) = match &event.record.fact {
             Fact::Alive(sign) => (&*sign.conditions, None),
-            Fact::ConditionDetails(it) if it.holds => {
-                (std::slice::from_ref(&it.condition), Some(it))
-            }
-            Fact::ConditionDetails(it) => (&[][..], Some(it)),
+            Fact::Condition(it) if it.holds => (std::slice::from_ref(&it.condition), Some(it)),
+            Fact::Condition(it) => (&[][..], Some(it)),
             _ => continue,
         };
         let Some(process) = members.process_of(event) else { continue };
@@ -96,6 +96,12 @@ fn reported(events: &[Event], members: &Members) -> Vec<Reported> {
         for code in codes {
             if open.iter().all(|at| all[*at].code != *code) {
                 let is_of_follower_disks = is_of_follower_disks(&event.record.fact, code);
+                let followers = match details {
+                    Some(it) if is_of_follower_disks => {
+                        it.peers.iter().map(|(peer, _)| peer.clone()).collect()
+                    }
+                    _ => Box::default(),
+                };
                 open.push(all.len());
                 all.push(Reported {
                     code: code.clone(),
@@ -107,6 +113,7 @@ fn reported(events: &[Event], members: &Members) -> Vec<Reported> {
                     is_of_follower_disks,
                     is_of_second_process: is_of_follower_disks
                         && lets_rollout_proceed(&event.record.fact, code),
+                    followers,
                     details: details.cloned(),
                 });
             }
@@ -127,7 +134,7 @@ fn reported(events: &[Event], members: &Members) -> Vec<Reported> {
 
 fn severity(report: &Fact, code: &Name) -> Severity {
     match report {
-        Fact::ConditionDetails(details) => details.severity,
+        Fact::Condition(details) => details.severity,
         Fact::Alive(sign) if sign.minor_conditions.contains(code) => Severity::Ticket,
         _ => ConditionKind::from_code(code).map_or(Severity::Page, ConditionKind::severity),
     }
@@ -135,7 +142,7 @@ fn severity(report: &Fact, code: &Name) -> Severity {
 
 fn is_of_follower_disks(report: &Fact, code: &Name) -> bool {
     match report {
-        Fact::ConditionDetails(details) => details.cause.as_deref() == Some(CAUSE_FOLLOWER_DISK),
+        Fact::Condition(details) => details.cause.as_deref() == Some(CAUSE_FOLLOWER_DISK),
         // A leader's own disk is admitted, and a member's own disk always blocks a rollout.
         Fact::Alive(sign) => {
             (sign.role == Role::Leader || sign.minor_conditions.contains(code))
@@ -147,7 +154,7 @@ fn is_of_follower_disks(report: &Fact, code: &Name) -> bool {
 
 fn lets_rollout_proceed(report: &Fact, code: &Name) -> bool {
     match report {
-        Fact::ConditionDetails(details) => !details.blocks_rollout,
+        Fact::Condition(details) => !details.blocks_rollout,
         Fact::Alive(sign) => sign.minor_conditions.contains(code),
         _ => false,
     }
@@ -156,10 +163,7 @@ fn lets_rollout_proceed(report: &Fact, code: &Name) -> bool {
 impl Reported {
     /// Returns the members that have the problem. A sign of life does not name the followers.
     pub(crate) fn affected(&self) -> &[Name] {
-        if !self.is_of_follower_disks {
-            return std::slice::from_ref(&self.node);
-        }
-        self.details.as_ref().map_or(&[], |it| &it.peers)
+        if self.is_of_follower_disks { &self.followers } else { std::slice::from_ref(&self.node) }
     }
 
     pub(crate) fn is(&self, kind: ConditionKind) -> bool {

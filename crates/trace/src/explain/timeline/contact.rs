@@ -66,7 +66,7 @@ pub(super) fn tolerated_refusals(events: &[Event]) -> BTreeSet<usize> {
     for (index, event) in events.iter().enumerate() {
         let (followed, refusals) = followers.entry(event.node()).or_default();
         match &event.record.fact {
-            Fact::LeaderKnown { leader } => {
+            Fact::LeaderKnown { leader, .. } => {
                 *followed = Some(leader);
                 refusals.clear();
             }

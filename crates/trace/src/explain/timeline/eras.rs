@@ -298,7 +298,7 @@ impl<'h> EraBuilders<'h> {
                 self.early_attempts.push(event);
                 None
             }
-            Fact::LeaderKnown { leader } => Some(leader),
+            Fact::LeaderKnown { leader, .. } => Some(leader),
             Fact::Alive(sign) if sign.role == Role::Leader => Some(me),
             // The records may lack the loss of the leader, as in a filtered journal.
             Fact::Alive(sign) if sign.leader.is_none() => {

@@ -207,12 +207,10 @@ impl<'h> MemberIncidents<'h> {
             Fact::PersistEnded { error: Some(_), .. } => self.open((me, Part::Disk), at, false),
             Fact::PersistEnded { .. } => self.close((me, Part::Disk), at),
             // A failed write that no operation waited for has no span of its own.
-            Fact::Condition { condition, holds, .. } if *condition == StorageFailed.code() => {
-                match holds {
-                    true => self.open((me, Part::Disk), at, false),
-                    false => self.close((me, Part::Disk), at),
-                }
-            }
+            Fact::Condition(it) if it.condition == StorageFailed.code() => match it.holds {
+                true => self.open((me, Part::Disk), at, false),
+                false => self.close((me, Part::Disk), at),
+            },
             _ => {}
         }
     }

@@ -112,7 +112,7 @@ impl<'h> Finder<'h> {
                 let Some(failing) = self.open.get_mut(job) else { return };
                 failing.retried_at = (*waits_for == Wait::Nothing.code()).then_some(event.at);
             }
-            Fact::ConditionDetails(details) if details.holds => {
+            Fact::Condition(details) if details.holds => {
                 details.blocked_jobs.iter().for_each(|job| self.apply_hang(event, job.clone()));
             }
             // No success will end these failures, because nothing is retried.

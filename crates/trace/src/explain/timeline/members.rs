@@ -212,7 +212,7 @@ impl Members {
             }
             Fact::VoteRequested { voter: other, .. }
             | Fact::VoteCast { candidate: other, .. }
-            | Fact::LeaderKnown { leader: other }
+            | Fact::LeaderKnown { leader: other, .. }
             | Fact::LeaderLost { leader: other, .. } => drop(self.named.insert(other.clone())),
             _ => {}
         }

@@ -145,7 +145,7 @@ impl Process {
             Fact::Alarm { alarm, .. } if Problem::of(alarm) == Problem::Amnesiac => {
                 self.has_lost_disk = true;
             }
-            Fact::ConditionDetails(it) if it.cause.as_deref() == Some(CAUSE_REPLACED_DISK) => {
+            Fact::Condition(it) if it.cause.as_deref() == Some(CAUSE_REPLACED_DISK) => {
                 self.has_lost_disk = true;
                 self.has_replaced_disk = true;
             }
@@ -163,7 +163,7 @@ impl Process {
             }
             Fact::VoteCounted { voter: peer, .. }
             | Fact::PeerRegained { peer }
-            | Fact::LeaderKnown { leader: peer } => drop(self.reached.insert(peer.clone())),
+            | Fact::LeaderKnown { leader: peer, .. } => drop(self.reached.insert(peer.clone())),
             // The omitted time counts as observed, unless it included elections or restarts.
             Fact::Thinned { lasted, .. }
                 if !ThinnedLoop::of(event).is_some_and(|it| it.hides_state()) =>

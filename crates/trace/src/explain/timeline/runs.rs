@@ -179,9 +179,7 @@ impl Runs {
             Fact::WorkStalled { silent_for, .. } if self.is_masked => {
                 self.open(at.before(*silent_for), true);
             }
-            Fact::Condition { condition, holds: true, .. }
-                if *condition == LeadsWithoutWork.code() =>
-            {
+            Fact::Condition(it) if it.holds && it.condition == LeadsWithoutWork.code() => {
                 return self.idle.push((at, false));
             }
             Fact::Alive(sign) if sign.role == Role::Leader => {

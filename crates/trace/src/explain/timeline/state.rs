@@ -134,7 +134,7 @@ impl MemberState {
                 self.role = Some(Role::Leader);
                 self.leader = Some(self.node.clone());
             }
-            Fact::LeaderKnown { leader } => self.leader = Some(leader.clone()),
+            Fact::LeaderKnown { leader, .. } => self.leader = Some(leader.clone()),
             Fact::LeaderLost { .. } => self.leader = None,
             Fact::VoteCast { ballot: Ballot::Vote, candidate, granted: true, .. } => {
                 self.voted_for = Some(candidate.clone());

@@ -214,10 +214,8 @@ impl Change {
                 format!("gave up leadership ({})", describe_handover(&reason))
             }
             // The followers' own records show such a break only from their next election on.
-            Fact::Condition { condition, holds: true, text, .. }
-                if *condition == FollowersDisconnected.code() =>
-            {
-                format!("reported that {}", printable(text))
+            Fact::Condition(it) if it.holds && it.condition == FollowersDisconnected.code() => {
+                format!("reported that {}", printable(&it.text))
             }
             Fact::StartFailed { error, .. } => format!("could not start: {}", printable(error)),
             _ => return None,

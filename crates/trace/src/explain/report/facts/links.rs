@@ -51,10 +51,6 @@ pub(super) fn breaks(history: &History) -> Vec<Break<'_>> {
                 led_for(history, event, [by, peer], silent_for.unwrap_or_default())
             }
             Fact::Alive(_) => Duration::ZERO,
-            Fact::PeerError { peer, error } => {
-                open.get(&(by, peer)).into_iter().for_each(|at| all[*at].error = Some(error));
-                continue;
-            }
             _ => continue,
         };
         fact.misses(|peer, problem| {
@@ -77,6 +73,12 @@ pub(super) fn breaks(history: &History) -> Vec<Break<'_>> {
                 }
             }
         });
+
+        if let Fact::PeerLost { peer, error: Some(error), .. } = fact
+            && let Some(at) = open.get(&(by, peer))
+        {
+            all[*at].error = Some(error);
+        }
     }
 
     // A member that records nothing more reports no break either.
@@ -195,7 +197,7 @@ impl<'h> Break<'h> {
 
         let has_ended = event.node() == self.by
             && match &event.record.fact {
-                Fact::PeerRegained { peer } | Fact::LeaderKnown { leader: peer } => {
+                Fact::PeerRegained { peer } | Fact::LeaderKnown { leader: peer, .. } => {
                     peer == self.peer
                 }
                 Fact::Alive(sign) => {

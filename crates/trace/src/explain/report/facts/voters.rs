@@ -258,10 +258,11 @@ fn long_quarantine(history: &History, state: &Health, node: &Name) -> Option<Mom
 fn non_members(history: &History, from: Moment) -> BTreeMap<&Name, Moment> {
     let mut found = BTreeMap::new();
     for event in history.during(from, history.span().1) {
-        if let Fact::Condition { condition, holds: true, peers, .. } = &event.record.fact
-            && *condition == UnknownNode.code()
+        if let Fact::Condition(it) = &event.record.fact
+            && it.holds
+            && it.condition == UnknownNode.code()
         {
-            found.extend(peers.iter().map(|(node, _)| (node, event.at)));
+            found.extend(it.peers.iter().map(|(node, _)| (node, event.at)));
         }
     }
     found
