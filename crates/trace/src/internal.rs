@@ -8,7 +8,6 @@ pub use crate::check::Format;
 pub use crate::check::{BallotCast, Ballots};
 pub use crate::clocks::{Clocks, Offset, Offsets};
 pub use crate::name::printable;
-pub use crate::processes::split_founding;
 
 pub mod advice {
     pub use crate::advice::*;

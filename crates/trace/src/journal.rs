@@ -290,7 +290,8 @@ impl LineParser<'_> {
         // The process id is `start` in a `run`, `start_id` in an event, and `life` in version 1.
         let start = hex("start").and_then(|start| u64::try_from(start).ok());
         let start = start.or_else(|| fields.number("start_id")).or_else(|| fields.number("life"));
-        let who = Who { cluster, group, node, incarnation, disk: hex("disk"), start };
+        let who =
+            Who { cluster, group, founding: None, node, incarnation, disk: hex("disk"), start };
         let hash = fields.number("cluster_hash").unwrap_or(0);
 
         // A journal has no OpenTelemetry resource, and so neither an instance nor an environment.

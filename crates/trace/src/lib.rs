@@ -65,6 +65,7 @@ mod event;
 mod explain;
 mod fact;
 mod folding;
+mod founding;
 mod ids;
 mod input;
 #[doc(hidden)]
@@ -95,13 +96,13 @@ pub use collected_spans::to_json;
 pub use fact::{
     Ballot, Condition, Fact, JobAttempt, LogId, Peer, Progress, Role, SignOfLife, Timeout,
 };
+pub use founding::Founding;
 pub use input::{Evidence, Reader};
 pub use moment::Moment;
 pub use name::Name;
 
 use clocks::{Clocks, Offsets};
 use name::{plain, printable};
-use processes::split_founding;
 use sorting::OrderBy;
 
 /// A callback for each record or read error.
@@ -135,8 +136,11 @@ pub struct Record {
 pub struct Who {
     /// The cluster.
     pub cluster: Name,
-    /// The group.
+    /// The group's label, which is unique within the cluster: its name, or else its `founding`
+    /// as text. Use it to show groups and to keep them apart.
     pub group: Name,
+    /// The bootstrap, if the input has an earlier one of a group of the same name.
+    pub founding: Option<Arc<Founding>>,
     /// The node.
     pub node: Name,
     /// The number of times that the node has started on its disk.
@@ -145,6 +149,14 @@ pub struct Who {
     pub disk: Option<u128>,
     /// A random process id, which differs even on a copy of the disk. Older spans have none.
     pub start: Option<u64>,
+}
+
+impl Who {
+    /// Returns the group's name as its members know it, which all its bootstraps share.
+    #[must_use]
+    pub fn plain_group(&self) -> &Name {
+        self.founding.as_ref().map_or(&self.group, |founding| &founding.group)
+    }
 }
 
 /// Formats as `b#3`: node b, incarnation 3.

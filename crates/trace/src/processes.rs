@@ -9,7 +9,7 @@
 use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::sync::Arc;
 
-use super::{Each, Fact, Flaw, LogId, Name, Record, Source, Who};
+use super::{Each, Fact, Flaw, Founding, LogId, Name, Record, Source, Who};
 
 /// The limit on known processes and on buffered records, which bounds memory on hostile input.
 pub(super) const KEPT_MAX: usize = 64 * 1024;
@@ -43,14 +43,17 @@ pub(super) type Resource = (Option<Name>, Option<Name>);
 
 #[derive(Debug)]
 struct Cluster {
+    /// The bootstrap hash; 0 until a record has it.
     hash: u64,
     environment: Option<Name>,
-    group: Name,
+    /// The `group` and the `founding` of its processes' identities.
+    label: Name,
+    founding: Option<Arc<Founding>>,
 }
 
 #[derive(Debug)]
 pub(super) struct Process {
-    /// The identity, without a cluster suffix on the group name.
+    /// The identity as the process wrote it, without a `founding`.
     pub(super) who: Arc<Who>,
     /// Wall clock minus monotonic clock.
     pub(super) offset: Option<i128>,
@@ -118,38 +121,22 @@ impl Processes {
         known.unwrap_or(id)
     }
 
-    /// Returns the process's identity in the cluster with `hash`. The first cluster of a name keeps
-    /// the plain name of its group, and later ones get a suffix, which keeps their records apart.
+    /// Returns the process's identity in the cluster with `hash`, and adds that cluster if it is new.
     fn in_cluster(&mut self, process: usize, hash: u64) -> Arc<Who> {
         let Process { who, environment, .. } = &self.processes[process];
         let clusters = self.clusters.entry((who.cluster.clone(), who.group.clone())).or_default();
-        let fits =
-            |other: &Option<Name>| other.is_none() || environment.is_none() || other == environment;
-        let find = |hash| {
-            clusters
-                .iter()
-                .position(|one| one.hash == hash && (hash != 0 || fits(&one.environment)))
-        };
-
-        // Without a hash, take the only cluster whose environment fits. Otherwise take the one with
-        // this hash, or one whose hash is still unknown (0), or add a cluster.
-        let mut fitting = clusters.iter().enumerate().filter(|(_, one)| fits(&one.environment));
-        let only = fitting.next().filter(|_| hash == 0 && fitting.next().is_none());
-        let at = only.map(|(at, _)| at).or(find(hash)).or(find(0)).unwrap_or_else(|| {
-            let digits = if hash == 0 { "unknown".to_owned() } else { format!("{hash:016x}") };
-            let group = match (clusters.first(), environment) {
-                (None, _) => who.group.to_string(),
-                (Some(first), Some(own)) if first.environment != *environment => {
-                    format!("{} (founding {digits}, {own})", who.group)
-                }
-                _ => format!("{} (founding {digits})", who.group),
-            };
-            let (environment, group) = (environment.clone(), (*group).into());
-            clusters.push(Cluster { hash, environment, group });
+        let at = find_cluster(clusters, hash, environment.as_ref()).unwrap_or_else(|| {
+            clusters.push(Cluster::new(&who.group, hash, environment.as_ref(), clusters.first()));
             clusters.len() - 1
         });
-        clusters[at].hash = clusters[at].hash.max(hash);
-        Arc::new(Who { group: clusters[at].group.clone(), ..Who::clone(who) })
+
+        let cluster = &mut clusters[at];
+        cluster.hash = cluster.hash.max(hash);
+        Arc::new(Who {
+            group: cluster.label.clone(),
+            founding: cluster.founding.clone(),
+            ..Who::clone(who)
+        })
     }
 
     pub(super) fn current(&mut self) -> Option<&mut Process> {
@@ -248,6 +235,51 @@ impl Processes {
     }
 }
 
+/// Returns the position of a process's cluster among those of one name. `hash` is 0 if unknown.
+fn find_cluster(clusters: &[Cluster], hash: u64, environment: Option<&Name>) -> Option<usize> {
+    if hash == 0 {
+        // Only the environment is left to decide, and it does if just one cluster fits.
+        let mut fitting = (0..clusters.len()).filter(|at| clusters[*at].fits(environment));
+        if let (Some(only), None) = (fitting.next(), fitting.next()) {
+            return Some(only);
+        }
+    } else if let Some(at) = clusters.iter().position(|it| it.hash == hash) {
+        return Some(at);
+    }
+
+    // A cluster whose hash is still unknown may turn out to be this one.
+    clusters.iter().position(|it| it.hash == 0 && it.fits(environment))
+}
+
+impl Cluster {
+    /// The `first` cluster of a name keeps the plain name of its group. Later ones get a
+    /// `Founding`, whose label keeps their records apart.
+    fn new(
+        group: &Name,
+        hash: u64,
+        environment: Option<&Name>,
+        first: Option<&Cluster>,
+    ) -> Cluster {
+        let founding = first.map(|first| Founding {
+            group: group.clone(),
+            hash: (hash != 0).then_some(hash),
+            environment: environment.filter(|own| first.environment.as_ref() != Some(own)).cloned(),
+        });
+        let label = founding.as_ref().map_or_else(|| group.to_string(), Founding::to_string);
+        Cluster {
+            hash,
+            environment: environment.cloned(),
+            label: label.as_str().into(),
+            founding: founding.map(Arc::new),
+        }
+    }
+
+    /// Whether a process in `environment` may belong to it. An unknown environment fits any.
+    fn fits(&self, environment: Option<&Name>) -> bool {
+        self.environment.as_ref().zip(environment).is_none_or(|(own, other)| own == other)
+    }
+}
+
 impl Process {
     /// Adds the wall time. Returns `false` if the record needs one and there is none yet.
     fn fill_wall_time(&self, record: &mut Record) -> bool {
@@ -276,11 +308,4 @@ pub(super) struct PendingVote {
     pub(super) call: u64,
     pub(super) incarnation: Option<u64>,
     pub(super) last: Option<LogId>,
-}
-
-/// Splits a group's name `main (founding HASH, staging)` into `main` and `HASH, staging)`. Only a
-/// group that was bootstrapped more than once has such a suffix.
-#[must_use]
-pub fn split_founding(group: &str) -> (&str, Option<&str>) {
-    group.split_once(" (founding ").map_or((group, None), |(name, rest)| (name, Some(rest)))
 }

@@ -149,6 +149,7 @@ fn who(names: &mut Names, span: &Span<'_>) -> Option<(Who, u64)> {
     let who = Who {
         cluster: names.get(attributes.text("raft.cluster.id")?),
         group: names.get(attributes.text("raft.group.id")?),
+        founding: None,
         node: names.get(attributes.text("raft.node.id")?),
         incarnation: attributes.number("raft.node.incarnation")?,
         disk: hex("raft.node.disk"),

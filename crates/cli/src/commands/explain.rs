@@ -7,7 +7,9 @@ use std::io::{self, Write};
 use clap::Args;
 use hustings_trace::internal::explain::{self as trace, History, Moment, Review, Status, Wanted};
 
-use crate::evidence::histories::{ReportArgs, group_name, note_left_out, read_lean_histories};
+use crate::evidence::histories::{
+    ReportArgs, group_name, note_left_out, plain_group, read_lean_histories,
+};
 use crate::evidence::input::warn;
 use crate::terminal::text::{fitted, is_taller_than_terminal};
 use crate::verdict::Verdict;
@@ -70,7 +72,7 @@ pub(super) fn print(
         review.observed_until(input.observed_until());
         let (cluster, group) = (review.cluster.clone(), review.group.clone());
         review.set_target(input.target(&cluster, &group).unwrap_or_default());
-        let scope = Some((&*cluster, &*group));
+        let scope = Some((&*cluster, plain_group(&histories, &cluster, &group)));
         let missing = input.missing(scope);
         review.note_missing_journals(missing.iter().map(|it| (it.node(), it.to_string())));
 

@@ -19,7 +19,9 @@ use serde_json::Value;
 
 use self::jobs::JobStats;
 use crate::evidence::agents::note_limit;
-use crate::evidence::histories::{ReportArgs, finish_histories, group_name, note_left_out};
+use crate::evidence::histories::{
+    ReportArgs, finish_histories, group_name, note_left_out, plain_group,
+};
 use crate::evidence::input::Input;
 use crate::evidence::text_file;
 use crate::terminal::table::table;
@@ -59,7 +61,8 @@ pub(super) fn run(arguments: &StatsArgs, out: &mut dyn Write) -> io::Result<Verd
         let Measured { stats, jobs, is_sampled, has_spans, replaced_at, .. } = measured;
         // Statistics from agents' spans alone have no cluster name.
         let has_elections = !stats.cluster.is_empty();
-        let group = has_elections.then_some((&*stats.cluster, &*stats.group));
+        let group = plain_group(&histories, &stats.cluster, &stats.group);
+        let group = has_elections.then_some((&*stats.cluster, group));
         let judged: Vec<_> = objectives.iter().map(|objective| objective.judge(stats)).collect();
 
         // Over all groups, a failed objective outweighs an undecided one.

@@ -48,7 +48,7 @@ pub(crate) fn run(arguments: &Who, out: &mut dyn Write) -> io::Result<Verdict> {
     for ballots in &ballots {
         match arguments.json {
             true => {
-                let scope = Some((&*ballots.cluster, &*ballots.group));
+                let scope = Some((&*ballots.cluster, &*ballots.plain_group));
                 writeln!(out, "{}", arguments.input.with_missing(scope, ballots_json(ballots)))?;
             }
             false => {
@@ -80,7 +80,7 @@ pub(crate) fn run(arguments: &Who, out: &mut dyn Write) -> io::Result<Verdict> {
 /// `elected` have a quorum of the known votes, and `claimed` were recorded as leading. A vote is
 /// `confirmed` if the voter recorded it, and not only the candidate.
 fn ballots_json(ballots: &Ballots) -> Value {
-    let Ballots { cluster, group, term, votes, voters, elected, claimed } = ballots;
+    let Ballots { cluster, group, term, votes, voters, elected, claimed, .. } = ballots;
     let names = |names: &[Name]| names.iter().map(|name| &**name).collect::<Value>();
     let vote = |vote: &BallotCast| {
         json!({

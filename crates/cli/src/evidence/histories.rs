@@ -76,7 +76,13 @@ pub(crate) fn group_name(history: &History) -> String {
 }
 
 pub(crate) fn group_key(history: &History) -> Option<(&str, &str)> {
-    Some((&history.cluster, &history.group))
+    Some((&history.cluster, history.plain_group()))
+}
+
+/// Returns the name that the members know for the group that a report labels `label`.
+pub(crate) fn plain_group<'h>(histories: &'h [History], cluster: &str, label: &'h str) -> &'h str {
+    let history = histories.iter().find(|it| it.cluster == cluster && it.group == label);
+    history.map_or(label, |history| history.plain_group())
 }
 
 pub(crate) fn spans_days(histories: &[History]) -> bool {

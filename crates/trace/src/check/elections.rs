@@ -20,8 +20,10 @@ pub(super) fn majority(voters: u64) -> u64 {
 pub struct Ballots {
     /// The cluster.
     pub cluster: Name,
-    /// The group.
+    /// The group's label.
     pub group: Name,
+    /// The group's name, as its members know it.
+    pub plain_group: Name,
     /// The term.
     pub term: u64,
     /// Every vote that is known, even one that a winner no longer needed. A vote is left out if its
@@ -52,7 +54,7 @@ pub struct BallotCast {
 /// `planner/main T7: b leads by 3 of 3 votes`, and a line for each vote.
 impl fmt::Display for Ballots {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Ballots { cluster, group, term, votes, voters, elected, claimed } = self;
+        let Ballots { cluster, group, term, votes, voters, elected, claimed, .. } = self;
         write!(f, "{cluster}/{group} T{term}: ")?;
 
         let count = |leader: &Name| votes.iter().filter(|vote| vote.candidate == *leader).count();
@@ -247,7 +249,8 @@ impl Group {
                 source,
             }));
         }
+        let plain_group = self.processes.first().map_or(group, |it| it.who.plain_group()).clone();
         let (cluster, group) = (cluster.clone(), group.clone());
-        Some(Ballots { cluster, group, term: number, votes, voters, elected, claimed })
+        Some(Ballots { cluster, group, plain_group, term: number, votes, voters, elected, claimed })
     }
 }

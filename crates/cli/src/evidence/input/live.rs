@@ -12,7 +12,7 @@ use hustings::internal::grpc::download;
 use hustings::internal::grpc::download::{Download, DownloadError};
 use hustings::message::CallError;
 use hustings_trace::internal::explain::Moment;
-use hustings_trace::internal::{printable, split_founding};
+use hustings_trace::internal::printable;
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
 
@@ -248,10 +248,9 @@ impl MissingJournal {
         self.member.name.as_ref().map(|(_, node)| node.as_str())
     }
 
-    /// Whether the member is unknown or in `group`. A `(founding HASH)` suffix is ignored.
+    /// Whether the member is unknown or in `group`, which is a plain name and no label.
     pub(super) fn is_in_group(&self, cluster: &str, group: &str) -> bool {
-        let (plain, _) = split_founding(group);
-        self.member.name.is_none() || self.member.groups.contains(&format!("{cluster}/{plain}"))
+        self.member.name.is_none() || self.member.groups.contains(&format!("{cluster}/{group}"))
     }
 
     /// Whether records of `node` from another input replace this journal.

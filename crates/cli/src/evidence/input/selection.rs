@@ -6,8 +6,8 @@ use std::time::Duration;
 use hustings_trace::agents::Act;
 use hustings_trace::internal::agents::{Loss, Notes};
 use hustings_trace::internal::explain::Moment;
-use hustings_trace::internal::{printable, split_founding};
-use hustings_trace::{Fact, Name, Record};
+use hustings_trace::internal::printable;
+use hustings_trace::{Fact, Founding, Name, Record};
 
 /// The selected time range. `None` is unbounded.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -51,7 +51,8 @@ impl<'s> Selection<'s> {
 
     /// Whether a record passes the filters. Notes a rejection for `empty_reason`.
     pub(super) fn accepts(&mut self, record: &Record) -> bool {
-        if !self.accepts_group(&record.who.cluster, &record.who.group) {
+        let who = &record.who;
+        if !self.accepts_group(&who.cluster, &who.group, who.founding.as_deref()) {
             return false;
         }
 
@@ -80,7 +81,7 @@ impl<'s> Selection<'s> {
                 let election = act.election.as_ref().and_then(|id| id.rsplit_once('/'));
                 let names = election.and_then(|(names, _term)| names.split_once('/'));
                 names.is_some_and(|(cluster, group)| {
-                    self.accepts_group(&cluster.into(), &group.into())
+                    self.accepts_group(&cluster.into(), &group.into(), None)
                 })
             };
             let traces: HashSet<u128> =
@@ -170,8 +171,8 @@ impl<'s> Selection<'s> {
         self.excluded_times = Some((first.min(from), last.max(to)));
     }
 
-    fn accepts_group(&mut self, cluster: &Name, group: &Name) -> bool {
-        let is_accepted = self.is_group(cluster, group);
+    fn accepts_group(&mut self, cluster: &Name, group: &Name, founding: Option<&Founding>) -> bool {
+        let is_accepted = self.is_bootstrap(cluster, group, founding);
         if !is_accepted {
             self.excluded_groups.insert((cluster.clone(), group.clone()));
         }
@@ -180,13 +181,17 @@ impl<'s> Selection<'s> {
 
     /// Whether a group passes both `--cluster` and `--group`, which may be `CLUSTER/GROUP`.
     pub(super) fn is_group(&self, cluster: &str, group: &str) -> bool {
-        let is_group = |filter: &str| {
-            let after = |cluster: &str| filter.strip_prefix(cluster)?.strip_prefix('/');
-            let unqualified = after(cluster).or_else(|| after(&printable(cluster)));
-            name_matches(filter, group)
-                || unqualified.is_some_and(|filter| name_matches(filter, group))
-        };
-        self.is_cluster(cluster) && self.group.is_none_or(is_group)
+        self.is_bootstrap(cluster, group, None)
+    }
+
+    /// Like `is_group`, for a group with this `label` that may be one of several bootstraps.
+    fn is_bootstrap(&self, cluster: &str, label: &str, founding: Option<&Founding>) -> bool {
+        if !self.is_cluster(cluster) {
+            return false;
+        }
+        let Some(filter) = self.group else { return true };
+        group_matches(filter, label, founding)
+            || without_cluster(filter, cluster).is_some_and(|it| group_matches(it, label, founding))
     }
 
     fn is_cluster(&self, cluster: &str) -> bool {
@@ -194,17 +199,28 @@ impl<'s> Selection<'s> {
     }
 }
 
-/// Whether `filter` equals `name`, raw or escaped. `main (founding HASH)` names one bootstrap of
-/// the group `main`: `main` matches each of them, and a prefix of the hash is enough.
-fn name_matches(filter: &str, name: &str) -> bool {
-    if filter == name || filter == printable(name) {
+/// Returns `GROUP` if `filter` is `CLUSTER/GROUP`, with the cluster's name raw or escaped.
+fn without_cluster<'f>(filter: &'f str, cluster: &str) -> Option<&'f str> {
+    let after = |cluster: &str| filter.strip_prefix(cluster)?.strip_prefix('/');
+    after(cluster).or_else(|| after(&printable(cluster)))
+}
+
+/// Whether the user's `filter` selects a group. `main` selects each bootstrap of that group, and
+/// the label `main (founding HASH)` selects one. A prefix of the hash is enough.
+fn group_matches(filter: &str, label: &str, founding: Option<&Founding>) -> bool {
+    if name_matches(filter, label) {
         return true;
     }
-    let (plain, Some(hash)) = split_founding(name) else { return false };
-    match split_founding(filter) {
-        (filter, Some(start)) => {
-            filter == plain && hash.starts_with(start.trim_end_matches([')', '…', '.']))
-        }
-        (filter, None) => filter == plain,
+    let Some(founding) = founding else { return false };
+
+    if filter.contains(" (founding ") {
+        label.starts_with(filter.trim_end_matches([')', '…', '.']))
+    } else {
+        name_matches(filter, &founding.group)
     }
+}
+
+/// Whether `filter` equals `name`, raw or escaped.
+fn name_matches(filter: &str, name: &str) -> bool {
+    filter == name || filter == printable(name)
 }

@@ -24,7 +24,7 @@ use crate::clocks::Stamp;
 use crate::event::Event;
 use crate::folding::Samples;
 use crate::moment::Moment;
-use crate::{Clocks, Fact, Name, Offsets, Who};
+use crate::{Clocks, Fact, Founding, Name, Offsets, Who};
 use hustings::internal::conditions::ConditionKind;
 use hustings::internal::conditions::REQUESTS_JOB;
 
@@ -33,7 +33,7 @@ use hustings::internal::conditions::REQUESTS_JOB;
 pub struct History {
     /// The cluster.
     pub cluster: Name,
-    /// The group.
+    /// The group's label, as in [`Who::group`].
     pub group: Name,
     /// The events, in order of corrected time. Of more than 500,000, the routine ones are replaced
     /// by [`Fact::Thinned`](crate::Fact::Thinned).
@@ -143,6 +143,16 @@ impl History {
             ));
         }
         (count > 0).then(|| format!("{count} records were left out, because they have no time"))
+    }
+
+    /// Returns the group's name as its members know it, which all its bootstraps share.
+    #[must_use]
+    pub fn plain_group(&self) -> &Name {
+        self.founding().map_or(&self.group, |founding| &founding.group)
+    }
+
+    pub(super) fn founding(&self) -> Option<&Founding> {
+        self.events.first()?.record.who.founding.as_deref()
     }
 
     /// Returns when a newer cluster of the same name replaced this one.

@@ -2,6 +2,7 @@
 //! bootstrap. Two clusters that run side by side replace nothing.
 
 use super::history::History;
+use crate::Name;
 use crate::moment::Moment;
 
 /// Marks each replaced history, and moves it behind the others.
@@ -19,11 +20,7 @@ pub(super) fn mark(histories: &mut [History]) {
 
 /// Returns when `newer` got its first leader, if it has replaced `former`.
 fn takeover(former: &History, newer: &History) -> Option<Moment> {
-    if former.group == newer.group || former.cluster != newer.cluster {
-        return None;
-    }
-    let (name, environment) = split_name(&newer.group);
-    if split_name(&former.group) != (name, environment) {
+    if !are_bootstraps_of_one_group(former, newer) {
         return None;
     }
 
@@ -39,9 +36,15 @@ fn takeover(former: &History, newer: &History) -> Option<Moment> {
     (ended < began || (is_silent && former.members.nodes().any(has_moved))).then_some(began)
 }
 
-/// Splits `main (founding HASH, staging)`, which `processes.rs` has made, into `main` and the
-/// deployment environment.
-fn split_name(group: &str) -> (&str, Option<&str>) {
-    let (name, founding) = crate::split_founding(group);
-    (name, founding.and_then(|it| it.split_once(", ")).map(|(_, environment)| environment))
+/// Whether these are two different bootstraps of one group. A group in another deployment
+/// environment, such as staging, only shares the name.
+fn are_bootstraps_of_one_group(one: &History, other: &History) -> bool {
+    one.cluster == other.cluster
+        && one.group != other.group
+        && one.plain_group() == other.plain_group()
+        && environment(one) == environment(other)
+}
+
+fn environment(history: &History) -> Option<&Name> {
+    history.founding()?.environment.as_ref()
 }

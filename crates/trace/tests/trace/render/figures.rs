@@ -117,7 +117,15 @@ fn records(told: Vec<(&str, u64, u64, Fact)>) -> Vec<Record> {
     let record = |(line, (node, ms, term, fact)): (u64, (&str, u64, u64, Fact))| {
         let (cluster, group, node) = ("demo".into(), "main".into(), node.into());
         Record {
-            who: Arc::new(Who { cluster, group, node, incarnation: 1, disk: None, start: None }),
+            who: Arc::new(Who {
+                cluster,
+                group,
+                founding: None,
+                node,
+                incarnation: 1,
+                disk: None,
+                start: None,
+            }),
             wall: Some(1_797_765_238_000_000_000 + ms * 1_000_000),
             local: Some(ms * 1_000_000),
             sequence: Some(line),
