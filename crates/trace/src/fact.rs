@@ -482,7 +482,7 @@ pub enum Fact {
         incomplete_from: Option<u64>,
         /// The newest entry of the omitted routine commits, if no other events are omitted.
         committed: Option<LogId>,
-        /// The sums of each job's omitted attempts, which are opaque. Empty in older archives.
+        /// The sums of each job's omitted attempts, which are opaque. An archive may lack them.
         jobs: Box<[OmittedAttempts]>,
         /// Whether the reader omitted the records, and has counted them all.
         is_folded: bool,

@@ -1,10 +1,19 @@
-//! Reads facts from the English messages of release 0.1.2 and earlier, which recorded no codes for
-//! them. Each parser applies only to a record that lacks the field of later releases.
+//! The rules for records of old releases. It completes reports as they are read, and offers a named
+//! function for each rule that needs more than one record. `check` keeps its own rules.
 //!
-//! **Invariant:** no other reader parses a member's messages, and nothing is added here.
+//! Release 0.1.2 and earlier recorded some facts only in English messages. Each parser here applies
+//! only to a record that lacks the field of later releases.
+//!
+//! **Invariant:** no other reader parses a member's messages, and no parser is added here.
+
+mod inference;
 
 use std::time::Duration;
 
+pub(crate) use self::inference::{
+    UNDATED_LOSS_REASON, application_fault, handover_reason, is_same_process, lacks_progress,
+    may_hide_lapse, records_lapse_as_request, starts_process_without_id, willingness_reason,
+};
 use super::{Fact, Record, time};
 use hustings::internal::conditions::ConditionKind;
 use hustings::internal::reports::{Condition, Report};
@@ -72,6 +81,11 @@ pub(super) fn complete(report: &mut Report) {
         }
         _ => {}
     }
+}
+
+/// Returns the random process id of a record. An early release writes 0 for none.
+pub(super) fn process_id(recorded: Option<u64>) -> Option<u64> {
+    recorded.filter(|id| *id != 0)
 }
 
 pub(super) fn is_death(failure: &str) -> bool {

@@ -113,11 +113,11 @@ pub type Each<'e> = &'e mut dyn FnMut(Result<Record, Flaw>);
 pub struct Record {
     /// The process that recorded the event.
     pub who: Arc<Who>,
-    /// The node's wall-clock time, in nanoseconds since 1970. `None` in a part of an older journal
-    /// that lacks its `run` line.
+    /// The node's wall-clock time, in nanoseconds since 1970. `None` in a part of a journal
+    /// whose events have no such time, and that lacks its `run` line.
     pub wall: Option<u64>,
-    /// The node's monotonic time in nanoseconds, comparable within one process. Older spans and
-    /// `raft.job` have none.
+    /// The node's monotonic time in nanoseconds, comparable within one process. A span may lack
+    /// it, and `raft.job` always does.
     pub local: Option<u64>,
     /// The event's number in its process. Events that are not recorded also take a number.
     pub sequence: Option<u64>,
@@ -145,9 +145,9 @@ pub struct Who {
     pub node: Name,
     /// The number of times that the node has started on its disk.
     pub incarnation: u64,
-    /// The disk id. Older spans have none.
+    /// The disk id. A span may lack it.
     pub disk: Option<u128>,
-    /// A random process id, which differs even on a copy of the disk. Older spans have none.
+    /// A random process id, which differs even on a copy of the disk. A span may lack it.
     pub start: Option<u64>,
 }
 

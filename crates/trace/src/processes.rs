@@ -9,7 +9,7 @@
 use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::sync::Arc;
 
-use super::{Each, Fact, Flaw, Founding, LogId, Name, Record, Source, Who};
+use super::{Each, Fact, Flaw, Founding, LogId, Name, Record, Source, Who, legacy};
 
 /// The limit on known processes and on buffered records, which bounds memory on hostile input.
 pub(super) const KEPT_MAX: usize = 64 * 1024;
@@ -91,8 +91,7 @@ impl Processes {
     }
 
     fn switch_to(&mut self, (mut who, hash, resource): (Who, u64, Resource)) {
-        // An earlier release writes 0 for "none".
-        who.start = who.start.filter(|start| *start != 0).map(|start| self.canonical_id(start));
+        who.start = legacy::process_id(who.start).map(|start| self.canonical_id(start));
         let (hash, (instance, environment)) = (self.canonical_id(hash), resource);
         let instance = instance.filter(|_| who.start.is_none());
 

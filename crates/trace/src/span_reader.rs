@@ -26,7 +26,7 @@ pub(super) struct SpanReader {
 
 impl SpanReader {
     /// Reads the OpenTelemetry resource of the next spans. Its instance tells processes apart in
-    /// older spans, which have no `raft.node.start`.
+    /// spans that have no `raft.node.start`.
     pub(super) fn set_resource(&mut self, names: &mut Names, resource: &Fields<'_>) {
         const INSTANCE_KEYS: [&str; 4] =
             ["service.instance.id", "service.namespace", "k8s.namespace.name", "k8s.cluster.name"];

@@ -111,14 +111,14 @@ pub struct SignOfLife {
     pub(crate) settings: Box<[(Name, Name)]>,
     /// The progress of the work that runs under its leadership.
     pub(crate) progress: Progress,
-    /// The number of continuous jobs that run. Release 0.1.8 and earlier record none.
+    /// The number of continuous jobs that run; 0 if that is not recorded.
     pub(crate) continuous_jobs: u64,
     /// The state and the error of `Fact::Requests`, on a leader that serves requests.
     pub(crate) requests: Option<(Name, Option<Name>)>,
 }
 
 /// The reported progress of one run of the work, as times before the record. Its start is no
-/// report, nor is a renewal. Recordings of release 0.1.1 and earlier have none.
+/// report, nor is a renewal. A record may lack all of it.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Progress {
@@ -162,7 +162,7 @@ pub struct JobAttempt {
     pub error: Option<Box<str>>,
     /// Whether the run has used up its attempts.
     pub gave_up: bool,
-    /// The due times that were missed just before this one. Older spans lack them.
+    /// The due times that were missed just before this one; 0 if that is not recorded.
     pub(crate) missed: u64,
     /// The attempt's duration, if recorded.
     pub(crate) ran: Option<Duration>,
@@ -204,7 +204,7 @@ pub struct Condition {
     pub text: Name,
     pub(crate) severity: Severity,
     pub(crate) blocks_rollout: bool,
-    /// The time since it began. Older records lack it.
+    /// The time since it began, if recorded.
     pub(crate) lasted: Option<Duration>,
     /// A code for a case with its own remedy, such as `expired` for a certificate.
     pub(crate) cause: Option<Name>,

@@ -26,7 +26,7 @@ pub(super) struct Tally<'h> {
     made_up: BTreeSet<u64>,
     /// The losses that have a record of their own.
     recorded_losses: Vec<Loss<'h>>,
-    /// The losses that records of attempts imply. Release 0.1.2 has no other record of them.
+    /// The losses that records of attempts imply. They may have no record of their own.
     implied_losses: Vec<Loss<'h>>,
 }
 

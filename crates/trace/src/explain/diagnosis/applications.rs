@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::explain::timeline::{History, Moment};
-use crate::legacy::CommandStatus;
+use crate::legacy::{self, CommandStatus};
 use crate::{Fact, Name};
 use hustings::internal::conditions::ConditionKind::{self, CommandFailing, WorkAbsent};
 
@@ -59,12 +59,10 @@ impl Application {
             }
         }
 
-        // Release 0.1.1 has no conditions for this, but records that nothing asks for leadership.
         // A drained member or a witness is idle on purpose.
         let since = members.idle_since(node, at).filter(|_| members.standby(node, at).is_none())?;
         let is_absent = at.since(since) >= ABSENT_AFTER && members.had_application(node, since);
-        let fault =
-            if restarts > Some(1) { CommandFailing } else { is_absent.then_some(WorkAbsent)? };
+        let fault = legacy::application_fault(restarts, is_absent)?;
         Some(Application { fault, last_exit })
     }
 }

@@ -13,7 +13,7 @@ use super::work_causes::fault_of_runs;
 use crate::explain::timeline::{
     CLOCK_ERROR, Era, Moment, Problem, Process, Reason, Standby, Trigger,
 };
-use crate::{Fact, Name};
+use crate::{Fact, Name, legacy};
 use hustings::internal::conditions::ConditionKind;
 
 /// The number of crashes that make a restart loop, and of stalls that make CPU starvation.
@@ -125,13 +125,12 @@ impl<'h> IncidentContext<'h> {
         let revoked = era.revoked.clone().map(|(_, cause)| cause);
         let has_stalled = revoked == Some(Reason::WorkStalled);
         let (to, cause) = era.transfer.clone().unzip();
-        // Release 0.1.0 (b7a8ccd) records an operator's drain as a transfer on request.
         let standby = self.members.standby(node, era.led_until()).map(|standby| match standby {
             Standby::Drained => Reason::Drained,
             Standby::Witness => Reason::Witness,
         });
-        // Prefer the recorded reason for the handover. Older releases have only the other sources.
-        let reason = era.handover.clone().or(standby).or(cause.flatten()).or(revoked);
+        let reason =
+            era.handover.clone().or(legacy::handover_reason(standby, cause.flatten(), revoked));
         let reason = reason.or(era.step_down.clone())?;
 
         let is_unfit = has_stalled || matches!(reason, Reason::Unfit | Reason::WorkStalled);
@@ -150,8 +149,7 @@ impl<'h> IncidentContext<'h> {
     }
 
     /// Whether the leader had lost its quorum when it resigned, so that this was no planned
-    /// handover. A socket client may see its lease run out before its member does, and give it
-    /// back. Release 0.1.1 records that as a handover on request.
+    /// handover.
     fn has_resigned_at_lapse(&self, era: &Era) -> bool {
         let earlier = era.led_until().before(self.timeout / 2);
         let was_down = |node: &&Name| {
@@ -164,8 +162,9 @@ impl<'h> IncidentContext<'h> {
             was_down(node) || (self.members.processes(node).is_empty() && self.is_refusing(node))
         });
 
-        era.handover == Some(Reason::Request)
-            && era.transfer.is_none()
+        era.handover
+            .as_ref()
+            .is_some_and(|it| legacy::may_hide_lapse(it.code(), era.transfer.is_some()))
             && (is_unheard || self.members.blocks_quorum(down.count(), earlier))
     }
 

@@ -129,7 +129,7 @@ pub(crate) fn fault_of_runs(failures: &[(&Name, &Run)], is_partial: bool) -> Opt
     let cause = match (errors.is_empty(), has_stalled) {
         (false, _) => Cause::WorkFailed,
         (true, true) => Cause::WorkStalled,
-        // Release 0.1.0 records that a run ended by itself, but not whether it failed.
+        // The runs ended by themselves, and no record says whether they failed.
         (true, false) => Cause::Unknown,
     };
 

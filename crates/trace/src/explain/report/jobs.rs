@@ -13,7 +13,7 @@ use super::words::{grouped, short_list};
 use crate::advice::{self, Advice, Command, Losses};
 use crate::explain::diagnosis::{Failure, JobProblems, NEAR, RepeatedRun};
 use crate::explain::timeline::{JobOutcome, LostRuns, Moment, iso};
-use crate::{JobAttempt, Name, OrderBy, plain, printable};
+use crate::{JobAttempt, Name, OrderBy, legacy, plain, printable};
 
 /// The most ranges of due times in the evidence for a cause.
 const RANGES_MAX: usize = 8;
@@ -216,8 +216,9 @@ impl RepeatedRun {
 /// Returns the command for the last of these runs if `count` is 1, and else that for all. `every`
 /// also has the losses that need no remedy.
 fn advice_on_losses(all: &[&LostRuns], count: u64, every: &[LostRuns]) -> Advice {
-    // Release 0.1.2 records neither the due times that it missed, nor the reason.
-    let reasons = all.iter().map(|it| if it.due.is_some() { it.reason.code() } else { "overrun" });
+    let reasons = all
+        .iter()
+        .map(|it| if it.due.is_some() { it.reason.code() } else { legacy::UNDATED_LOSS_REASON });
     let due = all
         .last()
         .and_then(|last| last.due.iter().flatten().rfind(|due| !last.made_up.contains(*due)));

@@ -38,7 +38,7 @@ pub struct Era {
     pub last_contact: Option<Moment>,
     /// Whether the leader's own records cover this term.
     pub is_told: bool,
-    /// The reason for its handover: `drain`. Release 0.1.0 (b7a8ccd) records none.
+    /// The reason for its handover: `drain`. `None` if none is recorded.
     pub(crate) handover: Option<Reason>,
     /// `end`, parsed.
     pub(crate) step_down: Option<Reason>,

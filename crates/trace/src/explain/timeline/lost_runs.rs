@@ -10,7 +10,7 @@ use crate::{Fact, Name, OrderBy};
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct LostRuns {
     pub(crate) job: Name,
-    /// The first and the last due time. Release 0.1.2 records only how many were missed.
+    /// The first and the last due time; `None` if only their number is recorded.
     pub(crate) due: Option<[Name; 2]>,
     pub(crate) count: u64,
     pub(crate) reason: JobOutcome,

@@ -10,7 +10,7 @@ use super::range_index::RangeIndex;
 use super::thinned::ThinnedLoop;
 use crate::event::Event;
 use crate::moment::Moment;
-use crate::{Fact, LogId, Name, Role, SignOfLife};
+use crate::{Fact, LogId, Name, Role, SignOfLife, legacy};
 
 /// The smallest election timeout, where the evidence shows none.
 pub(crate) const TIMEOUT_DEFAULT: Duration = Duration::from_millis(150);
@@ -151,12 +151,13 @@ impl Members {
         let (who, fact, at) = (&event.record.who, &event.record.fact, event.at);
         let processes = self.processes.entry(who.node.clone()).or_default();
         let is_start = matches!(fact, Fact::Started { .. });
-        // Older spans identify a process by its incarnation alone, which an empty disk resets.
         let is_same = |process: &Process| match process.start.zip(who.start) {
             Some((one, other)) => one == other,
-            None => {
-                process.incarnation == who.incarnation && !(is_start && process.began_before(at))
-            }
+            None => legacy::is_same_process(
+                who,
+                process.incarnation,
+                is_start && process.began_before(at),
+            ),
         };
 
         // Two processes overlap if a data directory was copied.
@@ -182,12 +183,7 @@ impl Members {
             Fact::WillingnessChanged { willingness, why } => {
                 let is_idle = Reason::of(willingness) == Reason::Idle;
                 self.idle.entry(me.clone()).or_default().push((at, is_idle));
-
-                // Release 0.1.0 (b7a8ccd) records `idle`, with the reason as text.
-                match (Reason::of(willingness), why) {
-                    (Reason::Idle, Some(why)) => self.apply_standby(me, at, why),
-                    _ => self.apply_standby(me, at, willingness),
-                }
+                self.apply_standby(me, at, legacy::willingness_reason(willingness, why.as_ref()));
             }
             Fact::Paused { lag } => {
                 let stall = Stall { from: at.before(*lag), until: at, lag: *lag, is_exact: true };

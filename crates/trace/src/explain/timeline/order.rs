@@ -6,7 +6,7 @@ use std::time::Duration;
 use crate::clocks::Stamp;
 use crate::event::Event;
 use crate::moment::Moment;
-use crate::{Clocks, Fact, Name, Record};
+use crate::{Clocks, Fact, Name, Record, legacy};
 
 /// Returns the corrected time of a record, if it has a time.
 pub(super) fn corrected(record: &Record, clocks: &Clocks) -> Option<Moment> {
@@ -78,14 +78,12 @@ fn remove_duplicate_spans(events: &mut Vec<Event>) {
 /// Makes times follow each process's sequence numbers, even after an undetected jump of its wall
 /// clock.
 fn order_by_sequence(events: &mut [Event]) {
-    // Older spans lack the process's random id, `who.start`. Two processes with one incarnation are
-    // then told apart by the time of their `Started` events.
     let mut processes: BTreeMap<_, Vec<(u64, usize)>> = BTreeMap::new();
     let mut starts = BTreeMap::new();
     for (place, event) in events.iter().enumerate() {
         let (who, Some(sequence)) = (&event.record.who, event.record.sequence) else { continue };
         let key = (&who.node, who.incarnation, who.start);
-        if who.start.is_none() && matches!(event.record.fact, Fact::Started { .. }) {
+        if legacy::starts_process_without_id(&event.record) {
             starts.insert(key, event.at);
         }
         processes.entry((key, starts.get(&key).copied())).or_default().push((sequence, place));

@@ -54,7 +54,7 @@ pub(crate) struct Process {
     pub(crate) reached: BTreeSet<Name>,
     /// Its release and settings, as far as they are recorded.
     pub(crate) settings: BTreeMap<Name, Name>,
-    /// Its random process id. Older spans have none.
+    /// Its random process id, if recorded.
     pub(super) start: Option<u64>,
 }
 

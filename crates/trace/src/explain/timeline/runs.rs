@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::codes::{JobOutcome, Reason};
 use super::members::CLOCK_ERROR;
 use crate::moment::Moment;
-use crate::{Fact, JobAttempt, Name, Progress, Role, SignOfLife};
+use crate::{Fact, JobAttempt, Name, Progress, Role, SignOfLife, legacy};
 use hustings::internal::conditions::ConditionKind::{LeadsWithoutWork, WorkStalled};
 
 /// Records of one end of a run lie within this time of each other.
@@ -51,7 +51,7 @@ pub(crate) enum End {
     Failed(Box<str>),
     /// It stopped showing progress. The run counts as ended at its last progress.
     Stalled,
-    /// Ended by itself. Release 0.1.0 (b7a8ccd) does not record whether it failed.
+    /// Ended by itself, and no record says whether it failed.
     Returned,
 }
 
@@ -233,8 +233,7 @@ impl Runs {
         run.is_frozen =
             progress.renewed_ago.is_some_and(|ago| ago >= silent_for / 2 && ago > 2 * QUIET_MIN);
 
-        // Before release 0.1.2, a stall is the only record of progress.
-        if *progress == Progress::default() && run.lasted() > CLOCK_ERROR {
+        if legacy::lacks_progress(progress) && run.lasted() > CLOCK_ERROR {
             run.add_progress(run.from, run.until);
         }
     }

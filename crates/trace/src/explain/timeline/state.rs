@@ -77,7 +77,7 @@ impl MemberState {
         let mut eras = history.eras().iter();
         let era = eras.rfind(|era| Some(era.term) == self.term && era.leader == self.node);
 
-        // In release 0.1.0 (b7a8ccd), a command keeps its `Leadership` after it has finished.
+        // Work that has finished does not run, even if it still holds its `Leadership`.
         self.is_working &= era.is_none_or(|era| {
             era.runs.all.last().is_none_or(|run| run.end != End::Finished || at < run.until)
         });

@@ -21,7 +21,7 @@ use crate::explain::timeline::process::Process;
 use crate::moment::{Moment, iso};
 use crate::name::plain;
 use crate::sorting::OrderBy;
-use crate::{Fact, Name, printable};
+use crate::{Fact, Name, legacy, printable};
 use hustings::internal::conditions::ConditionKind::FollowersDisconnected;
 
 /// The most rows in the full report: before the incident, from it on, and of the last 15 minutes.
@@ -204,10 +204,9 @@ impl Change {
                     return None;
                 }
 
-                // These releases also recorded a lost lease as a request.
                 let release = history.members.process_of(event)?.settings.get("release");
                 if reason == Reason::Request
-                    && release.is_some_and(|it| *it == "0.1.0" || *it == "0.1.1")
+                    && release.is_some_and(|it| legacy::records_lapse_as_request(it))
                 {
                     return None;
                 }
