@@ -366,15 +366,18 @@ fn an_invalid_trace_id_in_a_journal_is_a_flaw_and_its_event_is_kept() {
     let (_, after) = rest.split_once('"').expect("the end of the context");
     let read_with = |context: &str| {
         let (records, flaws) = read_text(format!("{before}{KEY}{context}\"{after}").as_bytes());
-        (records.len(), flaws.len())
+        let traced = records
+            .iter()
+            .filter(|it| matches!(it.fact, Fact::LeaderKnown { trace_id: Some(_), .. }));
+        (records.len(), traced.count(), flaws.len())
     };
     let context = |trace: &str, flags: &str| format!("00-{trace}-00f067aa0ba902b7-{flags}");
 
-    let (untraced, flaws) = read_with("");
+    let (records, traced, flaws) = read_with("");
     assert_eq!(flaws, 0);
-    assert_eq!(read_with(&context(&"a".repeat(32), "01")), (untraced + 1, 0));
-    assert_eq!(read_with(&context(&"a".repeat(32), "00")), (untraced, 0));
+    assert_eq!(read_with(&context(&"a".repeat(32), "01")), (records, traced + 1, 0));
+    assert_eq!(read_with(&context(&"a".repeat(32), "00")), (records, traced, 0));
     for trace in ["a".repeat(31), "a".repeat(33), "0".repeat(32), "z".repeat(32)] {
-        assert_eq!(read_with(&context(&trace, "01")), (untraced, 1), "{trace}");
+        assert_eq!(read_with(&context(&trace, "01")), (records, traced, 1), "{trace}");
     }
 }
