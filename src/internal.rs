@@ -52,6 +52,11 @@ pub fn nanos(duration: std::time::Duration) -> u64 {
     crate::raft::types::nanos(duration)
 }
 
+/// The codes that only reports have. `status` exports the others.
+pub mod codes {
+    pub use crate::observe::codes::{OrderCode, StopCode};
+}
+
 /// The table of conditions, for `hustings-trace`.
 pub mod conditions {
     pub use crate::observe::conditions::table::*;

@@ -16,6 +16,8 @@
 //! Read `observer.rs` first.
 
 mod clock_offset;
+pub(crate) mod code;
+pub(crate) mod codes;
 pub mod conditions;
 pub(crate) mod gauges;
 #[cfg_attr(not(feature = "jobs"), allow(dead_code, reason = "such a build only reads the table"))]

@@ -52,6 +52,7 @@ pub(crate) mod while_leader;
 mod handover;
 pub(crate) mod leadership;
 mod readiness;
+mod refusals;
 mod ticker;
 
 mod admin;

@@ -10,14 +10,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::observe::clock_offset::ClockOffset;
+use crate::observe::codes::ConditionCause;
 use crate::raft::config::Timing;
 use crate::raft::message::{CallError, Identity, Reason};
 use crate::raft::types::{ClusterId, Millis, NodeId, Time};
+pub use table::{ConditionKind, Severity};
 use table::{
-    CAUSE_FOLLOWER_DISK, FOLLOWER_DISK_ADVICE, FOLLOWER_DISK_WORDS, REQUESTS_ADVICE, REQUESTS_JOB,
+    FOLLOWER_DISK_ADVICE, FOLLOWER_DISK_WORDS, REQUESTS_ADVICE, REQUESTS_JOB,
     SECOND_PROCESS_ADVICE, SECOND_PROCESS_WORDS,
 };
-pub use table::{ConditionKind, Severity};
 
 /// An active condition: a lasting problem, such as a lost quorum.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -39,8 +40,9 @@ pub struct Condition {
     pub jobs: Vec<String>,
     /// The overdue jobs that wait for their own previous run.
     pub blocked_jobs: Vec<String>,
-    /// A code for a case that has its own remedy.
-    pub(crate) cause: Option<&'static str>,
+    /// The jobs whose attempts were in progress when the work died or fell silent.
+    pub(crate) in_progress: Vec<String>,
+    pub(crate) cause: Option<ConditionCause>,
     /// The broken links that it concerns, each from a follower to the one that it cannot reach.
     pub(crate) links: Vec<(NodeId, NodeId)>,
 }
@@ -355,7 +357,7 @@ impl Condition {
     }
 
     fn is_of_follower_disks(&self) -> bool {
-        self.cause == Some(CAUSE_FOLLOWER_DISK)
+        self.cause == Some(ConditionCause::FollowerDisk)
     }
 }
 

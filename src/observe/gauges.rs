@@ -19,7 +19,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 
 use crate::host::debug::debug_in_one_line;
-use crate::host::sync::{Arc, Mutex};
+use crate::host::sync::{Arc, Mutex, OnceLock};
 use crate::observe::conditions::{CertificateReport, Condition};
 use crate::observe::telemetry_status::TelemetryStatus;
 use crate::raft::event::Role;
@@ -78,6 +78,7 @@ pub struct DriverGauges {
     /// Counts changes of `certificate_report`, so that checking for one takes no lock.
     certificate_changes: AtomicU64,
     telemetry: Mutex<Option<Arc<dyn TelemetryProbe>>>,
+    journal_error: OnceLock<Arc<Mutex<Option<String>>>>,
     #[cfg(any(all(feature = "jobs", feature = "telemetry"), feature = "otel-sdk"))]
     spans: Mutex<Option<WeakSpans>>,
 }
@@ -315,6 +316,16 @@ fn load_time(at: &AtomicU64) -> Option<Time> {
 }
 
 impl DriverGauges {
+    /// Shows the error that the journal's writer keeps in `error`.
+    pub(crate) fn watch_journal(&self, error: Arc<Mutex<Option<String>>>) {
+        self.journal_error.get_or_init(|| error);
+    }
+
+    /// Returns why the journal cannot be written at present.
+    pub(crate) fn journal_error(&self) -> Option<String> {
+        self.journal_error.get()?.lock().clone()
+    }
+
     pub(crate) fn new(traffic: Arc<Traffic>) -> DriverGauges {
         DriverGauges { traffic, ..DriverGauges::default() }
     }

@@ -12,11 +12,14 @@ use std::time::{Duration, SystemTime};
 
 use serde::{Deserialize, Serialize};
 
+pub(crate) use crate::observe::codes::{
+    JobAction as Action, JobOutcome as Outcome, JobReason as Reason,
+};
 pub(crate) use history::{Loss, Success};
-pub(crate) use order::{Action, OrderRecord, Pause};
+pub(crate) use order::{OrderRecord, Pause};
 #[cfg(feature = "jobs")]
 pub(crate) use run::AttemptDetails;
-pub(crate) use run::{Reason, RunDetails};
+pub(crate) use run::RunDetails;
 
 /// The first bytes of a table of any version. The version follows.
 const PREFIX: &[u8] = br#"{"hustings_jobs":"#;
@@ -141,21 +144,6 @@ pub(crate) struct DueRange {
 
 type StoredRange = (WallTime, WallTime, u64, u64);
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub(crate) enum Outcome {
-    Running,
-    Succeeded,
-    Failed,
-    TimedOut,
-    /// Its process or its lease ended, or the drain limit passed.
-    Interrupted,
-    /// Its leader committed the start, and no outcome. It may never have run, or have succeeded.
-    Unknown,
-    /// A continuous job ended on request, or a handover withdrew a start before it ran.
-    Stopped,
-}
-
 /// A time of the wall clock, in milliseconds since the Unix epoch. It displays as RFC 3339.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct WallTime(pub(crate) u64);
@@ -200,20 +188,6 @@ impl Entry {
     pub(crate) fn unfinished(&self) -> Option<WallTime> {
         let is_over = self.outcome == Some(Outcome::Succeeded) || self.gave_up == self.due;
         if is_over { None } else { self.due }
-    }
-}
-
-impl Outcome {
-    pub(crate) fn code(self) -> &'static str {
-        match self {
-            Outcome::Running => "running",
-            Outcome::Succeeded => "succeeded",
-            Outcome::Failed => "failed",
-            Outcome::TimedOut => "timed_out",
-            Outcome::Interrupted => "interrupted",
-            Outcome::Unknown => "unknown",
-            Outcome::Stopped => "stopped",
-        }
     }
 }
 

@@ -228,6 +228,7 @@ impl Journal {
             state: Mutex::default(),
             wake_writer: Condvar::new(),
             wake_flushers: Condvar::new(),
+            write_error: Arc::default(),
         });
 
         let thread = {
@@ -343,6 +344,8 @@ struct Shared {
     state: Mutex<State>,
     wake_writer: Condvar,
     wake_flushers: Condvar,
+    /// The error of the latest write, while the disk lacks lines.
+    write_error: Arc<Mutex<Option<String>>>,
 }
 
 impl Shared {

@@ -104,11 +104,17 @@ reports! {
         conditions: Vec<String> = "conditions" "raft.conditions" Sparse;
         /// those of `raft.conditions` that the member has lowered to a ticket that blocks no rollout
         minor_conditions: Vec<String> = "minor" "raft.conditions.minor" Sparse;
+        /// on a leader: the voters in contact that would grant no vote, separated by spaces
+        cannot_vote: Vec<String> = "cannot_vote" "raft.members.cannot_vote" Sparse;
+        /// why the member's journal cannot be written
+        journal_error: Option<String> = "journal_error" "raft.journal.error" Plain;
         /// present if the application supplies the transport
         has_custom_transport: Option<bool> = "custom_transport" "raft.transport.custom" Plain;
         /// the member's release and main settings, as `release=0.2.0 priority=100`; only in the first
         /// report of a process
         settings: Vec<String> = "settings" "raft.settings" Sparse;
+        /// whether the group has a job table, and the member's application runs and declares no job
+        declares_no_job: bool = "no_jobs" "raft.jobs.none_declared" Sparse;
         /// the number of continuous jobs that run; absent if none does
         continuous_jobs: Option<u64> = "continuous" "raft.jobs.continuous" Plain;
         requests: Option<String> = "requests" "raft.requests.state" Plain;
@@ -145,13 +151,17 @@ reports! {
         blocks_rollout: bool = "blocks_rollout" "raft.condition.blocks_rollout" Sparse;
         /// the time since the condition began; for `work_silent`, since the last progress
         lasted: Option<Duration> = "lasted_ms" "raft.condition.duration" Plain;
-        /// `expired` for a certificate that has expired, `socket_lost` for absent work,
-        /// `replaced_disk` for the member's own disk, or `follower_disk` for those of the peers
+        /// a case with its own remedy: `replaced_disk`, `follower_disk`, `expired`, `socket_lost`,
+        /// `finished`, `standby`, `died`, `blocked` or `recovered`
         cause: Option<String> = "cause" "raft.condition.cause" Plain;
         /// the jobs that the condition concerns, separated by spaces
         jobs: Vec<String> = "jobs" "raft.condition.jobs" Sparse;
         /// the overdue jobs that wait for their own previous run
         blocked_jobs: Vec<String> = "blocked_jobs" "raft.condition.blocked_jobs" Sparse;
+        /// the jobs whose attempts were in progress each time that the work died or fell silent
+        in_progress: Vec<String> = "in_progress" "raft.condition.in_progress" Sparse;
+        /// the broken links between followers, as `b=c` if `b` does not reach `c`
+        links: Vec<String> = "links" "raft.condition.links" Sparse;
         /// the milliseconds by which the peers' wall clocks are ahead, as `b=2000 c=-90`
         clocks_ahead_ms: Vec<String> = "clocks_ms" "raft.condition.clocks" Sparse;
     }

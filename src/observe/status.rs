@@ -37,7 +37,17 @@ pub(crate) use order::{NotDone, Order};
 pub use requests::{OwnRequestsStatus, RequestsStatus};
 pub(crate) use withheld::Reader;
 
+pub use crate::observe::code::Code;
+pub use crate::observe::codes::{
+    ApplicationCode, ConditionCause, JobAction, JobOutcome, JobReason, RequestsCode, WaitCode,
+    WorkCode, Working,
+};
+use crate::observe::conditions::{ConditionKind, Severity};
+use crate::observe::observer::DiskState;
 pub use crate::observe::telemetry_status::TelemetryStatus;
+pub use crate::raft::codes::Coded;
+use crate::raft::event::Role;
+use crate::raft::message::{FaultKind, Willingness};
 use crate::raft::types::{ClusterId, GroupId, NodeId};
 
 /// A member's report on itself and its group.
@@ -56,8 +66,8 @@ pub struct Status {
     pub groups: Vec<GroupId>,
     /// The reporting member.
     pub node: NodeId,
-    /// Its role: `follower`, `pre_candidate`, `candidate`, `leader`, `stopped`.
-    pub role: String,
+    /// Its role.
+    pub role: Code<Role>,
     /// Its term.
     pub term: u64,
     /// The leader that it knows.
@@ -90,8 +100,8 @@ pub struct Status {
     pub ready: bool,
     /// The reason why it is not ready, as a sentence.
     pub unready: Option<String>,
-    /// Whether the application's work runs here: `no`, `yes`, `stalled`.
-    pub working: String,
+    /// Whether the application's work runs here.
+    pub working: Code<Working>,
     /// The state of its work.
     #[serde(default)]
     pub work: Option<WorkStatus>,
@@ -110,6 +120,12 @@ pub struct Status {
     /// The number of log lines that its process dropped because the log was blocked or closed.
     #[serde(default)]
     pub log_lines_dropped: u64,
+    /// Why its journal cannot be written. Absent in JSON while it can.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub journal_error: Option<String>,
+    /// Whether the application supplies its transport. Absent in JSON otherwise.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub custom_transport: bool,
     /// Whether an operator told it to run no work: [`Elector::drain`](crate::Elector::drain).
     #[serde(default)]
     pub drained: bool,
@@ -147,7 +163,7 @@ pub struct MemberStatus {
     /// Whether it votes.
     pub voter: bool,
     /// Its role; `None` if it was never heard from.
-    pub role: Option<String>,
+    pub role: Option<Code<Role>>,
     /// The time since it was last heard from, in milliseconds; `None` if never.
     pub heard_ms: Option<u64>,
     /// The reporting member's connection to it: `open` or `lost`. `None` for that member itself, and
@@ -157,13 +173,16 @@ pub struct MemberStatus {
     /// Why that connection is lost. Absent in JSON otherwise.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub connection_error: Option<String>,
-    /// Its disk: `unknown`, `good`, `amnesiac` (not admitted, so it has no vote), `failed`.
-    pub disk: String,
+    /// The state of its disk.
+    pub disk: Code<DiskState>,
+    /// Whether it would grant a vote now. Only the leader knows that, of the voters in contact with
+    /// it. Absent in JSON otherwise.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub can_vote: Option<bool>,
     /// The number of records by which its disk is behind; `None` if unknown.
     pub lag: Option<u64>,
-    /// Whether it is willing to lead, or why not:
-    /// [`Willingness::code`](crate::message::Willingness::code).
-    pub willingness: Option<String>,
+    /// Whether it is willing to lead, or why not.
+    pub willingness: Option<Code<Willingness>>,
     /// The application's status text ([`Elector::set_status`](crate::Elector::set_status)). A
     /// member knows its own, and the leader knows everyone's.
     pub says: Option<String>,
@@ -183,8 +202,8 @@ pub struct MemberStatus {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct FaultStatus {
-    /// The kind of fault, as a [`FaultKind::code`](crate::message::FaultKind::code).
-    pub kind: String,
+    /// The kind of fault.
+    pub kind: Code<FaultKind>,
     /// The details, such as `exit status 1`.
     pub detail: String,
 }
@@ -193,8 +212,8 @@ pub struct FaultStatus {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct WorkStatus {
-    /// The work's state, as a [`WorkState::code`](crate::observer::WorkState::code).
-    pub state: String,
+    /// The work's state.
+    pub state: Code<WorkCode>,
     /// The number of failures.
     pub failures: u64,
     /// The newest failure.
@@ -211,10 +230,9 @@ pub struct WorkStatus {
     /// The command of `hustings run --standby`. Absent in JSON if there is none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub command: Option<CommandStatus>,
-    /// The application's state, even on a drained member: `ready`, `absent` (nothing asks to lead),
-    /// `exited` (recently) or `failing` (it keeps exiting).
+    /// The application's state, even on a drained member.
     #[serde(default)]
-    pub application: Option<String>,
+    pub application: Option<Code<ApplicationCode>>,
     /// The jobs that this member declares, by name. Absent in JSON if empty.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub jobs: BTreeMap<String, OwnJobStatus>,
@@ -247,6 +265,9 @@ pub struct FailureStatus {
     pub exit_status: Option<i32>,
     /// The number of the signal that ended the command, if one did.
     pub signal: Option<i32>,
+    /// The job whose failure it is. Absent in JSON if the whole work has failed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub job: Option<String>,
     /// The term under which the work ran.
     pub term: u64,
     /// The time since the failure, in milliseconds.
@@ -257,23 +278,33 @@ pub struct FailureStatus {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct ConditionStatus {
-    /// The kind of problem, as a [`ConditionKind::code`](crate::observer::ConditionKind::code).
-    pub kind: String,
+    /// The kind of problem.
+    pub kind: Code<ConditionKind>,
     /// The time since it began, in milliseconds.
     pub for_ms: u64,
     /// A description of the problem, with details of each affected node.
     pub message: String,
     /// The remedies for its kind. `hustings status` prints the one that fits the group's state.
     pub advice: String,
-    /// The member's [`Severity::code`](crate::observer::Severity::code) for it.
+    /// How urgent it is on this member.
     #[serde(default)]
-    pub severity: Option<String>,
+    pub severity: Option<Code<Severity>>,
     /// Whether a rollout must wait for its end.
     #[serde(default)]
     pub blocks_rollout: Option<bool>,
     /// The jobs that it concerns. Absent in JSON if empty.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub jobs: Vec<String>,
+    /// The overdue jobs that wait for their own previous run. Absent in JSON if empty.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub blocked_jobs: Vec<String>,
+    /// A case that has its own remedy. Absent in JSON if there is none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cause: Option<Code<ConditionCause>>,
+    /// The jobs whose attempts were in progress each time that the work died or fell silent. Absent
+    /// in JSON if empty.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub in_progress: Vec<String>,
     /// The other nodes that it names. Absent in JSON if empty.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub peers: Vec<NodeId>,

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use crate::host::error_text;
 use crate::host::secrets::without_passwords;
+use crate::observe::codes::WorkCode;
 use crate::observe::reports::Failure;
 use crate::raft::codes::codes;
 use crate::raft::message::STATUS_LEN_MAX;
@@ -47,23 +48,29 @@ pub enum WorkState {
     Killed,
 }
 
-codes! {
-    impl WorkState {
-        Idle => "idle",
-        Waiting => "waiting",
-        Running => "running",
-        Stopping => "stopping",
-        Stalled => "stalled",
-        Finished => "finished",
-        Failed => "failed",
-        Killed => "killed",
-    }
-}
-
 impl WorkState {
     #[cfg(feature = "telemetry")]
     pub(crate) const CODES: &[&str] =
         &["idle", "waiting", "running", "stopping", "stalled", "finished", "failed", "killed"];
+
+    /// Returns a stable, machine-readable name for this variant.
+    #[must_use]
+    pub fn code(&self) -> &'static str {
+        self.without_details().code()
+    }
+
+    pub(crate) fn without_details(&self) -> WorkCode {
+        match self {
+            WorkState::Idle => WorkCode::Idle,
+            WorkState::Waiting => WorkCode::Waiting,
+            WorkState::Running => WorkCode::Running,
+            WorkState::Stopping => WorkCode::Stopping,
+            WorkState::Stalled => WorkCode::Stalled,
+            WorkState::Finished => WorkCode::Finished,
+            WorkState::Failed(_) => WorkCode::Failed,
+            WorkState::Killed => WorkCode::Killed,
+        }
+    }
 }
 
 /// The way in which the work failed.

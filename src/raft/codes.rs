@@ -1,5 +1,33 @@
 //! The `codes!` macro, which gives enum variants stable names for traces, journals and scripts.
 
+/// An enum whose variants have stable names in a status, a journal or a span.
+pub trait Coded: Copy + PartialEq + 'static {
+    /// Every variant.
+    const VARIANTS: &[Self];
+
+    /// Returns the variant's stable name.
+    fn as_code(self) -> &'static str;
+
+    /// Returns the variant with that name, if this release knows it.
+    #[must_use]
+    fn of_code(code: &str) -> Option<Self> {
+        Self::VARIANTS.iter().copied().find(|variant| variant.as_code() == code)
+    }
+}
+
+/// Implements [`Coded`] for enums that have `ALL` and `code()`.
+macro_rules! coded {
+    ($($name:ident),*) => {$(
+        impl $crate::raft::codes::Coded for $name {
+            const VARIANTS: &[$name] = $name::ALL;
+
+            fn as_code(self) -> &'static str {
+                self.code()
+            }
+        }
+    )*};
+}
+
 /// Gives an enum its `code()`.
 ///
 /// `codes! { Name { Variant "code", } }` defines a fieldless enum, with `Name::ALL`. `codes! { impl
@@ -31,7 +59,9 @@ macro_rules! codes {
                 match self { $($name::$variant => $code,)* }
             }
         }
+
+        $crate::raft::codes::coded!($name);
     };
 }
 
-pub(crate) use codes;
+pub(crate) use {coded, codes};

@@ -6,15 +6,23 @@
 mod command;
 mod conditions;
 mod jobs;
+mod losses;
+pub mod members;
 mod situation;
+mod work;
 
 use std::fmt;
 use std::ops::Add;
 
 pub use command::{Command, Target};
-pub use conditions::{remedy, root};
-pub use jobs::{Losses, ROLL_BACK, find_killer, pause_killer, repair_check, repeat, resume};
-pub use situation::{Case, Situation};
+pub use conditions::remedy;
+pub(crate) use jobs::{AWAIT_REQUESTS, await_admission, repair_check, resume};
+pub use losses::{Loss, Losses, repeat};
+pub(crate) use situation::only;
+pub use situation::{Case, Restart, Situation};
+pub(crate) use work::{
+    AWAIT_RECOVERY, END_BLOCK, ROLL_BACK, find_block, find_killer, name_suspects,
+};
 
 use crate::printable;
 
@@ -64,17 +72,13 @@ impl Advice {
         self.parts.iter().any(|it| matches!(it, Part::Command(command) if command.needs_address()))
     }
 
-    pub(crate) fn suggests(&self, verb: &str) -> bool {
-        self.parts.iter().any(|it| matches!(it, Part::Command(command) if command.verb == verb))
-    }
-
     /// Returns the same steps, wherever they are taken.
     pub(crate) fn anywhere(&self) -> Advice {
         Advice { place: None, ..self.clone() }
     }
 
     /// Takes a remedy of the library, which begins with a capital letter.
-    fn of_sentence(mut words: String) -> Advice {
+    pub(crate) fn of_sentence(mut words: String) -> Advice {
         words.get_mut(..1).into_iter().for_each(str::make_ascii_lowercase);
         Advice::new(words)
     }

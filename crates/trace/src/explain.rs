@@ -29,10 +29,11 @@ mod timeline;
 
 pub use crate::agents::worker_states::WorkerStates;
 pub use crate::event::Event;
+pub use crate::judge::Status;
 pub use crate::moment::{Moment, spoken};
 pub use crate::spread::Spread;
 pub use diagnosis::cause::Cause;
-pub use diagnosis::health::{Health, Status};
+pub use diagnosis::health::Health;
 pub use diagnosis::impasse::{Impasse, ImpasseKind, impasses};
 pub use diagnosis::workers::WorkerState;
 pub use report::explanation::{Explanation, Wanted};

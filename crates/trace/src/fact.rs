@@ -5,6 +5,7 @@ mod parts;
 use std::time::Duration;
 
 pub(super) use self::parts::OmittedAttempts;
+pub(super) use self::parts::Troubles;
 pub use self::parts::{
     Ballot, Condition, JobAttempt, LogId, Peer, Progress, Role, SignOfLife, Timeout,
 };

@@ -30,6 +30,10 @@ pub mod jobs {
     pub use crate::jobs::*;
 }
 
+pub mod judge {
+    pub use crate::judge::*;
+}
+
 pub mod render {
     pub use crate::render::*;
 }

@@ -72,6 +72,7 @@ mod input;
 pub mod internal;
 mod jobs;
 mod journal;
+mod judge;
 mod legacy;
 mod moment;
 mod name;

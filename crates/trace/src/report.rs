@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::fact::{Condition, Fact, JobAttempt, Peer, Progress, Role, SignOfLife};
+use super::fact::{Condition, Fact, JobAttempt, Peer, Progress, Role, SignOfLife, Troubles};
 use super::name::{Name, Names};
 use super::span::Span;
 use super::value::Fields;
@@ -174,6 +174,7 @@ fn fact(mut report: Report, state: Option<&State>, names: &mut Names) -> Option<
 fn condition_of(condition: &reports::Condition, names: &mut Names) -> Condition {
     let clocks = condition.clocks_ahead_ms.iter().filter_map(|word| word.split_once('='));
     let peers = condition.peers.iter().filter_map(|word| word.split_once('='));
+    let links = condition.links.iter().filter_map(|word| word.split_once('='));
     Condition {
         condition: names.get(&condition.kind),
         holds: condition.holds,
@@ -185,6 +186,8 @@ fn condition_of(condition: &reports::Condition, names: &mut Names) -> Condition 
         peers: peers.map(|(node, cause)| (names.get(node), names.get(cause))).collect(),
         jobs: condition.jobs.iter().map(|job| names.get(job)).collect(),
         blocked_jobs: condition.blocked_jobs.iter().map(|job| names.get(job)).collect(),
+        in_progress: condition.in_progress.iter().map(|job| names.get(job)).collect(),
+        links: links.map(|(from, to)| (names.get(from), names.get(to))).collect(),
         clocks_ahead_ms: clocks
             .filter_map(|(node, ahead)| Some((names.get(node), ahead.parse().ok()?)))
             .collect(),
@@ -193,6 +196,7 @@ fn condition_of(condition: &reports::Condition, names: &mut Names) -> Condition 
 
 fn sign_of_life(sign: reports::Alive, state: &State, names: &mut Names) -> SignOfLife {
     let leads = state.role == Role::Leader;
+    let troubles = troubles_of(&sign, names);
     let settings = sign.settings.iter().filter_map(|word| word.split_once('='));
     SignOfLife {
         interval: sign.interval.unwrap_or(ALIVE_INTERVAL),
@@ -203,6 +207,8 @@ fn sign_of_life(sign: reports::Alive, state: &State, names: &mut Names) -> SignO
         is_exclusive: sign.is_exclusive.unwrap_or(leads),
         is_working: sign.is_working.unwrap_or(leads),
         has_custom_transport: sign.has_custom_transport.unwrap_or(false),
+        declares_no_job: sign.declares_no_job,
+        troubles,
         idle: sign.idle.map(|why| names.get(&why)),
         peers: sign.peers.iter().map(|word| peer(word, names)).collect(),
         election_timeout: sign.election_timeout,
@@ -215,6 +221,17 @@ fn sign_of_life(sign: reports::Alive, state: &State, names: &mut Names) -> SignO
             .requests
             .map(|it| (names.get(&it), sign.check_error.as_deref().map(Into::into))),
     }
+}
+
+fn troubles_of(sign: &reports::Alive, names: &mut Names) -> Option<Box<Troubles>> {
+    if sign.cannot_vote.is_empty() && sign.journal_error.is_none() {
+        return None;
+    }
+
+    Some(Box::new(Troubles {
+        cannot_vote: sign.cannot_vote.iter().map(|node| names.get(node)).collect(),
+        journal_error: sign.journal_error.as_ref().map(|error| names.get(error)),
+    }))
 }
 
 fn progress_of(progress: &reports::Progress) -> Progress {

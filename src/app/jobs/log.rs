@@ -72,6 +72,7 @@ pub(super) fn loss(session: &Session, job: &str, loss: &Loss) {
     }
 
     let JobLossStatus { first, due, count, reason, uncertain, error } = JobLossStatus::new(loss);
+    let reason = reason.to_string();
     session.report(JobLost { job: job.to_owned(), first, due, count, reason, uncertain, error });
 }
 
@@ -82,6 +83,8 @@ pub(super) fn order(session: &Session, order: &OrderRecord, context: TraceContex
     info(session, format!("order {id} by {by:?}: {} job {job}{due}", action.code()));
 
     let JobOrderStatus { id, job, action, by, at, due, result, error } = JobOrderStatus::new(order);
+    let action = action.to_string();
+    let result = result.map(|reason| reason.to_string());
     let report = JobOrdered { id, job, action, by, at: Some(at), due, result, error };
     session.send(Message::Report { content: Box::new(report.into()), trigger: context });
 }

@@ -318,8 +318,17 @@ impl<'a> Scheduler<'a> {
     }
 
     fn publish_own_attempt(&self, job: usize, end: &End, now: Now) {
-        let mut all = self.lead.session.link.running_work.own_attempts();
-        let own = all.entry(self.plan.jobs[job].name.clone()).or_default();
+        let work = &self.lead.session.link.running_work;
+        let name = &self.plan.jobs[job].name;
+        if end.reason == Reason::Crashed || end.has_died {
+            work.record_cut_off(name);
+        }
+
+        let mut all = work.own_attempts();
+        let own = all.entry(name.clone()).or_default();
+        if end.reason == Reason::Failed {
+            own.block = None;
+        }
         match end.reason {
             Reason::Succeeded => own.succeeded = Some(now.monotonic),
             Reason::Failed | Reason::TimedOut => {
@@ -360,6 +369,8 @@ impl<'a> Scheduler<'a> {
                 running.mark_stuck(at, now.monotonic);
                 stuck.push(running.start.job);
             } else {
+                let name = &self.plan.jobs[running.start.job].name;
+                self.lead.session.link.running_work.record_job_timeout(name);
                 running.time_out(now.monotonic);
             }
         }
@@ -373,7 +384,10 @@ impl<'a> Scheduler<'a> {
     /// Hands over, or records a deferred hang: only another process can retry a stuck attempt.
     fn hand_over_if_stuck(&self, now: Now) {
         let session = &self.lead.session;
-        let stuck = self.stuck_attempt(now);
+        let stuck = self.stuck_attempt(now).map(|(stuck_at, running)| {
+            session.link.running_work.record_failed_job(&self.plan.jobs[running.start.job].name);
+            (stuck_at, name_attempt(self.plan, running, running.timeout_failure()))
+        });
 
         if let Some(mut hangs) = session.deferred_hangs() {
             hangs.stuck_attempt = stuck;
@@ -384,9 +398,9 @@ impl<'a> Scheduler<'a> {
         }
     }
 
-    /// Returns when the first attempt got stuck, and its failure. `None` also while a handover would
+    /// Returns the attempt that got stuck first, and when. `None` also while a handover would
     /// cost the runs of other jobs an attempt.
-    fn stuck_attempt(&self, now: Now) -> Option<(Time, WorkFailure)> {
+    fn stuck_attempt(&self, now: Now) -> Option<(Time, &Running)> {
         // An attempt that has time left must not turn a handover that has begun into a failure.
         let has_begun = self.lead.session.lease.stop_cause().is_some();
         let suspects = self.running.values().filter(|it| !(has_begun && it.is_overdue()));
@@ -395,7 +409,7 @@ impl<'a> Scheduler<'a> {
         let (stuck_at, stuck) = stuck.min_by_key(|(since, _)| *since)?;
 
         let must_wait = self.running.values().any(|it| it.delays_handover(stuck_at, now.monotonic));
-        (!must_wait).then(|| (stuck_at, name_attempt(self.plan, stuck, stuck.timeout_failure())))
+        (!must_wait).then_some((stuck_at, stuck))
     }
 
     /// Returns whether the drain is over. Stuck attempts are abandoned, or no job would run again.
@@ -441,6 +455,10 @@ impl Drop for Scheduler<'_> {
         if session.lease.is_stop_planned() {
             let end = End::new(Outcome::Interrupted, Reason::PlannedStop);
             self.running.values().for_each(|running| running.span.end(&end, false));
+        } else {
+            for job in self.running.keys() {
+                session.link.running_work.record_cut_off(&self.plan.jobs[*job].name);
+            }
         }
     }
 }

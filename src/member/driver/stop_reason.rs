@@ -2,6 +2,7 @@
 
 use crate::host::error_text;
 use crate::host::secrets::without_passwords;
+use crate::observe::codes::StopCode;
 use crate::observe::reports::Stopping;
 use crate::observe::work_state::WorkFailure;
 use crate::raft::message::STATUS_LEN_MAX;
@@ -31,17 +32,19 @@ pub enum StopReason {
 impl StopReason {
     pub(super) fn into_report(self) -> Stopping {
         let (reason, detail) = match self {
-            StopReason::Signal(signal) => ("signal", Some(WorkFailure::Signal(signal).to_string())),
-            StopReason::Shutdown => ("shutdown", None),
-            StopReason::Dropped => ("dropped", None),
-            StopReason::WorkEnded => ("work_ended", None),
-            StopReason::WorkFailed(error) => ("work_failed", Some(error)),
-            StopReason::Removed => ("removed", None),
-            StopReason::DuplicateNode => ("duplicate_node", None),
-            StopReason::Error(error) => ("error", Some(error)),
+            StopReason::Signal(signal) => {
+                (StopCode::Signal, Some(WorkFailure::Signal(signal).to_string()))
+            }
+            StopReason::Shutdown => (StopCode::Shutdown, None),
+            StopReason::Dropped => (StopCode::Dropped, None),
+            StopReason::WorkEnded => (StopCode::WorkEnded, None),
+            StopReason::WorkFailed(error) => (StopCode::WorkFailed, Some(error)),
+            StopReason::Removed => (StopCode::Removed, None),
+            StopReason::DuplicateNode => (StopCode::DuplicateNode, None),
+            StopReason::Error(error) => (StopCode::Error, Some(error)),
         };
         let detail =
             detail.map(|text| error_text::shortened(&without_passwords(&text), STATUS_LEN_MAX));
-        Stopping { reason: reason.into(), detail }
+        Stopping { reason: reason.code().into(), detail }
     }
 }

@@ -7,7 +7,7 @@
 use super::standby::Standby;
 use crate::observe::observer::{CollectiveState, DiskState, MemberState};
 use crate::raft::event::Role;
-use crate::raft::message::Willingness;
+use crate::raft::message::{Fault, Willingness};
 use crate::raft::types::NodeId;
 
 /// Why a member is no target for a planned move.
@@ -26,8 +26,8 @@ pub(crate) enum Obstacle {
     /// It may not vote, because the record has replaced its disk with another.
     ReplacedDisk,
     Stopping,
-    /// Its disk has stalled or failed.
-    Storage,
+    FailedDisk,
+    StalledDisk,
     /// It still runs work from an earlier term.
     WorkRunning,
     /// It is not in contact, or has not reported its willingness yet.
@@ -68,7 +68,7 @@ impl Obstacle {
 
         // A disk problem overrides the member's own report. An amnesiac disk is not yet admitted.
         match (member.disk, member.willingness) {
-            (DiskState::Failed, _) => Some(Obstacle::Storage),
+            (DiskState::Failed, _) => Some(Obstacle::FailedDisk),
             _ if member.has_replaced_disk => Some(Obstacle::ReplacedDisk),
             (DiskState::Amnesiac, _) => Some(Obstacle::Starting),
             (_, None) => Some(Obstacle::Silent),
@@ -84,7 +84,7 @@ impl Obstacle {
             Willingness::Unfit => Obstacle::Unfit,
             Willingness::WorkFailed => Obstacle::Failed,
             Willingness::Quarantined => Obstacle::Starting,
-            Willingness::StorageStalled => Obstacle::Storage,
+            Willingness::StorageStalled => Obstacle::StalledDisk,
             Willingness::WorkRunning => Obstacle::WorkRunning,
             Willingness::Drained => Obstacle::Standby(Standby::Drained),
             Willingness::Witness => Obstacle::Standby(Standby::Witness),
@@ -115,7 +115,8 @@ impl Obstacle {
                 "runs on a replaced disk, and cannot vote: `hustings status` has the remedy"
             }
             Obstacle::Stopping => "is stopping: start it again",
-            Obstacle::Storage => "has a disk that is stalled or has failed: check its storage",
+            Obstacle::FailedDisk => "has a disk that has failed: check its storage",
+            Obstacle::StalledDisk => "has a disk that is stalled: check its storage",
             Obstacle::WorkRunning => {
                 "still runs work from an earlier term: wait until that work has ended"
             }
@@ -149,8 +150,17 @@ pub(crate) fn describe_obstacles(state: &CollectiveState, to: Option<&NodeId>) -
         return None;
     }
 
-    let causes: Vec<String> = candidates(state, to)
-        .filter_map(|member| Some(Obstacle::of(state, member)?.describe(&member.node)))
-        .collect();
+    let causes: Vec<String> =
+        candidates(state, to).filter_map(|member| describe_obstacle(state, member)).collect();
     if causes.is_empty() { None } else { Some(causes.join("; ")) }
+}
+
+fn describe_obstacle(state: &CollectiveState, member: &MemberState) -> Option<String> {
+    let node = &member.node;
+    Some(match (Obstacle::of(state, member)?, &member.health.fault) {
+        (Obstacle::Idle, Some(Fault { kind, detail })) => {
+            format!("{node} is idle ({}: {detail}): start the application", kind.code())
+        }
+        (obstacle, _) => obstacle.describe(node),
+    })
 }

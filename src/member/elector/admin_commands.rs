@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use super::refusals;
 use super::{DrainDone, DrainError, Elector, MembershipError, TransferDone, TransferError};
 use crate::member::driver::{Obstacle, Standby, target};
 use crate::member::work::link::Message;
@@ -143,28 +144,10 @@ async fn describe_transfer(
     to: Option<&NodeId>,
     done: Result<TransferDone, TransferError>,
 ) -> Result<String, String> {
-    let error = match done {
-        Ok(done) => return Ok(format!("{} leads", done.to)),
-        Err(error) => error,
-    };
-
-    if to.is_none() && matches!(error, TransferError::NotAVoter) {
-        return Err("no member can take over: there is no other voter".to_owned());
+    match done {
+        Ok(done) => Ok(format!("{} leads", done.to)),
+        Err(error) => Err(refusals::of_transfer(elector, to, &error).await),
     }
-
-    let is_about_the_target = matches!(
-        error,
-        TransferError::NoSuccessor | TransferError::RunsNoWork | TransferError::WorkRunning
-    );
-    if !is_about_the_target {
-        return Err(error.to_string());
-    }
-
-    Err(match (describe_obstacles(elector, to).await, to) {
-        (Some(causes), None) => format!("no member can take over: {causes}"),
-        (Some(cause), Some(_)) => format!("{cause}. Nothing was changed"),
-        (None, _) => error.to_string(),
-    })
 }
 
 /// One step of `hustings trial`: keeps the work on `member`, or moves it there without cutting off
@@ -266,7 +249,10 @@ async fn change_members(
         return apply_to_all(all, change).await;
     }
 
-    let done = apply(elector, change).await.map_err(|error| error.to_string())?;
+    let done = match apply(elector, change).await {
+        Ok(done) => done,
+        Err(error) => return Err(refusals::of_membership(elector, &error).await),
+    };
     let others = group_names(all.iter().filter(|other| other.group() != elector.group()));
     Ok(match done {
         Applied::Members(done) if !others.is_empty() => format!(

@@ -10,6 +10,7 @@ use tokio::sync::oneshot::{self, error::TryRecvError};
 use super::{Elector, RETRY_MAX, Shared, caller_context};
 use crate::member::driver::OrderRequest;
 use crate::member::driver::leader_hint;
+use crate::observe::codes::OrderCode;
 use crate::observe::job_table::{OrderRecord, Table};
 use crate::observe::status::{JobOrder, JobOrderStatus};
 use crate::raft::codes::codes;
@@ -62,12 +63,12 @@ pub enum JobOrderError {
 
 codes! {
     impl JobOrderError {
-        NotLeader => "not_leader",
-        Refused => "refused",
-        NoJobs => "no_jobs",
-        Unconfirmed => "unconfirmed",
-        NotFound => "not_found",
-        Stopped => "stopped",
+        NotLeader => OrderCode::NotLeader.code(),
+        Refused => OrderCode::Refused.code(),
+        NoJobs => OrderCode::NoJobs.code(),
+        Unconfirmed => OrderCode::Unconfirmed.code(),
+        NotFound => OrderCode::NotFound.code(),
+        Stopped => OrderCode::Stopped.code(),
     }
 }
 

@@ -6,6 +6,7 @@
 use super::{Shared, StopReason};
 use crate::host::error_text;
 use crate::host::secrets::without_passwords;
+use crate::observe::codes::Working;
 use crate::observe::observer::STATUS_LEN_MAX;
 use crate::observe::status::{Reader, Status};
 use crate::raft::event::Role;
@@ -45,7 +46,7 @@ impl Panicked {
         let message = reader.text(message);
         Status {
             group: group.clone(),
-            role: Role::Stopped.code().to_owned(),
+            role: Role::Stopped.into(),
             term: term.0,
             leader: None,
             leader_ms: None,
@@ -59,7 +60,7 @@ impl Panicked {
             unready: Some(format!(
                 "its work ended this group, which runs again only after a restart: {message}"
             )),
-            working: "no".to_owned(),
+            working: Working::No.into(),
             work: None,
             jobs: Vec::new(),
             job_orders: Vec::new(),

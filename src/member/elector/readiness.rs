@@ -6,6 +6,7 @@ use super::{Elector, Shared};
 use crate::member::work::link::Message;
 use crate::member::work::news::ApplicationEvent;
 use crate::net::transport::{Health, HealthWatch, Unready};
+use crate::observe::codes::Working;
 use crate::raft::types::{GroupId, NodeId};
 
 /// The answer to a readiness probe: a status and a body.
@@ -120,9 +121,9 @@ impl Elector {
             leader: view.leader,
             leads,
             working: match since {
-                None => "no",
-                Some(_) if work.stalled_since().is_some() => "stalled",
-                Some(_) => "yes",
+                None => Working::No.code(),
+                Some(_) if work.stalled_since().is_some() => Working::Stalled.code(),
+                Some(_) => Working::Yes.code(),
             },
             work_age_ms: since.and_then(|since| u64::try_from(now.since(since).as_millis()).ok()),
             health,

@@ -12,11 +12,12 @@ use crate::observe::conditions::Condition;
 use crate::observe::gauges::JobSummary;
 use crate::observe::gauges::WorkProbe;
 use crate::observe::job_table::WallTime;
+use crate::observe::observer::Connection;
 use crate::observe::observer::explain::ElectionSummary;
-use crate::observe::observer::{Connection, DiskState};
 use crate::observe::status::{
-    CommandStatus, ConditionStatus, ElectionStatus, FailureStatus, FaultStatus, JobOrderStatus,
-    JobStatus, MemberStatus, OwnJobStatus, OwnRequestsStatus, Reader, Status, WorkStatus,
+    ApplicationCode, Code, CommandStatus, ConditionStatus, ElectionStatus, FailureStatus,
+    FaultStatus, JobOrderStatus, JobStatus, MemberStatus, OwnJobStatus, OwnRequestsStatus, Reader,
+    Status, WorkStatus,
 };
 use crate::raft::event::Role;
 use crate::raft::types::{NodeId, Term, Time, millis};
@@ -73,7 +74,7 @@ impl Elector {
             group: group.clone(),
             groups: vec![group.clone()],
             node: handle.node.clone(),
-            role: view.role.code().to_owned(),
+            role: view.role.into(),
             term: view.term.0,
             exclusive: state.as_ref().map(|state| state.is_exclusive),
             leader: view.leader,
@@ -86,13 +87,15 @@ impl Elector {
             verdict: state.is_some().then(|| verdict.to_owned()),
             ready: readiness.is_ready(),
             unready: readiness.message.map(str::to_owned),
-            working: readiness.working.to_owned(),
+            working: readiness.working.into(),
             work: Some(work_status(&handle.running_work, now)),
             requests: requests.map(|log| log.into_status(now)),
             jobs: job_statuses(&jobs, &handle.running_work, leader_term, clock.date().into()),
             job_orders: orders.map(JobOrderStatus::new).collect(),
             drain_limit_ms: Some(millis(self.shared.options.drain_limit)),
             log_lines_dropped: crate::host::logging::lines_dropped(),
+            journal_error: gauges.journal_error(),
+            custom_transport: gauges.has_custom_transport(),
             drained: self.is_drained(),
             witness: self.is_witness(),
             certificate_remaining_ms: gauges.certificate_remaining(now).map(millis),
@@ -182,7 +185,7 @@ impl Elector {
 fn work_status(work: &RunningWork, now: Time) -> WorkStatus {
     let summary = work.summary();
     WorkStatus {
-        state: summary.state.code().to_owned(),
+        state: summary.state.without_details().into(),
         failures: summary.failures,
         last_failure: summary.last_failure.map(|run| failure_status(&run, now)),
         killed_ago_ms: summary.last_killed.map(|at| millis(now.since(at))),
@@ -193,7 +196,7 @@ fn work_status(work: &RunningWork, now: Time) -> WorkStatus {
             exits: command.exits,
             last_exit: command.last_exit.map(|run| failure_status(&run, now)),
         }),
-        application: Some(summary.application.unwrap_or("absent").to_owned()),
+        application: Some(summary.application.unwrap_or(ApplicationCode::Absent).into()),
         jobs: work.own_jobs().iter().map(|job| (job.clone(), own_job(work, job, now))).collect(),
         requests: work.read_requests().map(|counts| OwnRequestsStatus {
             admitted: counts.admitted.get(),
@@ -224,6 +227,7 @@ fn failure_status(run: &FailedRun, now: Time) -> FailureStatus {
         message: run.failure.to_string(),
         exit_status: run.failure.exit_status(),
         signal: run.failure.signal(),
+        job: run.circumstances.jobs.first().cloned(),
         term: run.term.0,
         ago_ms: millis(now.since(run.at)),
     }
@@ -270,18 +274,20 @@ fn member_status(shared: &Shared, member: &MemberState) -> MemberStatus {
         node: member.node.clone(),
         address: admin_address(shared, &member.node, member.address.as_deref()),
         voter: member.voter,
-        role: member.role.map(|role| role.code().to_owned()),
+        role: member.role.map(Code::Known),
         heard_ms: member.contact_age.map(millis),
         connection: connection.map(str::to_owned),
         connection_error,
-        disk: DiskState::code(member.disk).to_owned(),
+        disk: member.disk.into(),
+        can_vote: member.can_vote,
         lag: member.lag,
-        willingness: member.willingness.map(|willingness| willingness.code().to_owned()),
+        willingness: member.willingness.map(Code::Known),
         says: member.status.as_deref().map(str::to_owned),
-        fault: member.health.fault.as_ref().map(|fault| FaultStatus {
-            kind: fault.kind.code().to_owned(),
-            detail: fault.detail.clone(),
-        }),
+        fault: member
+            .health
+            .fault
+            .as_ref()
+            .map(|fault| FaultStatus { kind: fault.kind.into(), detail: fault.detail.clone() }),
         undeclared_jobs: member.health.undeclared_jobs.clone(),
         long_quarantine: member.health.has_long_quarantine,
     }
@@ -303,13 +309,16 @@ fn condition_status(
     }
 
     ConditionStatus {
-        kind: condition.kind.code().to_owned(),
+        kind: condition.kind.into(),
         for_ms: millis(now.since(condition.since)),
         message: condition.to_string(),
         advice,
-        severity: Some(condition.severity.code().to_owned()),
+        severity: Some(condition.severity.into()),
         blocks_rollout: Some(condition.blocks_rollout),
         jobs: condition.jobs.clone(),
+        blocked_jobs: condition.blocked_jobs.clone(),
+        cause: condition.cause.map(Code::Known),
+        in_progress: condition.in_progress.clone(),
         peers: condition.peers.iter().map(|peer| peer.node.clone()).collect(),
     }
 }

@@ -17,7 +17,7 @@ use super::running::{ApplicationFault, FailedRun, RunningWork, WorkSummary};
 use super::short_terms::ShortTerms;
 use crate::net::transport::Unready;
 use crate::observe::reports::{Progress, Report};
-use crate::observe::work_state::{WorkFailure, WorkState};
+use crate::observe::work_state::WorkState;
 use crate::raft::types::{Term, Time};
 
 /// The lower bound of a streak's `recovery`.
@@ -168,7 +168,8 @@ impl Lifecycle {
 
         let restart_at = match &end {
             WorkEnd::Failed(failure) => {
-                let failed = FailedRun { at: now, term, failure: failure.clone() };
+                let circumstances = Box::new(self.published.take_circumstances(Some(failure)));
+                let failed = FailedRun { at: now, term, failure: failure.clone(), circumstances };
                 now + self.record_failure(failed, ran, others_failed)
             }
             WorkEnd::FinishedUntilNextTerm => Time::NEVER,
@@ -192,6 +193,10 @@ impl Lifecycle {
             }
         };
 
+        // What this run has seen says nothing about the next.
+        if run.is_last {
+            self.published.take_circumstances(None);
+        }
         self.last_run = Some(LastRun { term, ran, end, progress, restart_at });
     }
 
@@ -203,7 +208,16 @@ impl Lifecycle {
     }
 
     /// Starts or extends the streak of failures, and returns the backoff.
-    fn record_failure(&mut self, failed: FailedRun, ran: Duration, others_failed: u32) -> Duration {
+    fn record_failure(
+        &mut self,
+        mut failed: FailedRun,
+        ran: Duration,
+        others_failed: u32,
+    ) -> Duration {
+        if let (Some(_), Some(earlier)) = (&self.streak, &self.summary.last_failure) {
+            failed.circumstances.narrow_by(&earlier.circumstances);
+        }
+
         let before = self.streak.as_ref().map_or(0, |streak| streak.attempts);
         let attempts = before.saturating_add(1 + others_failed);
         let backoff = backoff(attempts, ran);
@@ -321,12 +335,12 @@ impl Lifecycle {
     }
 
     /// While failures repeat: the last one, and how long a leader must last to end the streak.
-    pub(crate) fn failing(&self) -> Option<(WorkFailure, Duration)> {
+    pub(crate) fn failing(&self) -> Option<(FailedRun, Duration)> {
         if !self.summary.is_failing {
             return None;
         }
         let last = self.summary.last_failure.as_ref()?;
-        Some((last.failure.clone(), self.streak.as_ref()?.recovery))
+        Some((last.clone(), self.streak.as_ref()?.recovery))
     }
 
     /// Returns the outcome and the duration of the last run in that term.

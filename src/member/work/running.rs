@@ -4,6 +4,7 @@
 //! timeout or let a socket's lease lapse. If it runs on although it was cancelled, it is *overdue*
 //! while it has own time left, and *stuck* after that.
 
+mod circumstances;
 mod pace;
 mod progress_times;
 pub(crate) mod requests_log;
@@ -11,12 +12,16 @@ pub(crate) mod requests_log;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 
+pub(crate) use self::circumstances::Circumstances;
+use self::circumstances::Observed;
 use self::pace::Pace;
 use self::progress_times::ProgressTimes;
-use self::requests_log::{RequestsCode, RequestsLog};
+use self::requests_log::RequestsLog;
 use super::stay::Stay;
 use crate::host::debug::debug_in_one_line;
 use crate::host::sync::{Arc, Mutex, MutexGuard, OnceLock, Weak};
+use crate::observe::codes::ApplicationCode;
+use crate::observe::codes::RequestsCode;
 use crate::observe::conditions::ConditionKind;
 use crate::observe::conditions::table::REQUESTS_JOB;
 use crate::observe::gauges::requests::RequestCounts;
@@ -54,6 +59,7 @@ pub(crate) struct RunningWork {
     jobs_changed: AtomicBool,
     jobs: Mutex<JobSummary>,
     own_attempts: Mutex<BTreeMap<String, OwnAttempts>>,
+    observed: Mutex<Observed>,
     /// Set if this member has a `Requests`.
     request_counts: OnceLock<Arc<RequestCounts>>,
     pub(crate) stay: Stay,
@@ -68,6 +74,8 @@ debug_in_one_line!(RunningWork);
 pub(crate) struct OwnAttempts {
     pub(crate) succeeded: Option<Time>,
     pub(crate) failed: Option<(Time, String)>,
+    /// If that failure is a timeout in a block of the client: the jobs that were in progress.
+    pub(crate) block: Option<Vec<String>>,
 }
 
 /// The lifecycle of a group's work, as the driver publishes it.
@@ -86,8 +94,8 @@ pub(crate) struct WorkSummary {
     /// `None` without a standby command.
     pub(crate) command: Option<Box<CommandSummary>>,
     pub(crate) application_fault: Option<ConditionKind>,
-    /// The code for `WorkStatus::application`, once the driver has judged the application.
-    pub(crate) application: Option<&'static str>,
+    /// `None` until the driver has judged the application.
+    pub(crate) application: Option<ApplicationCode>,
 }
 
 /// The state of the command that `hustings run --standby` keeps running.
@@ -110,11 +118,12 @@ pub(crate) enum ApplicationFault {
     ServiceIdle,
 }
 
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct FailedRun {
     pub(crate) at: Time,
     pub(crate) term: Term,
     pub(crate) failure: WorkFailure,
+    pub(crate) circumstances: Box<Circumstances>,
 }
 
 /// The progress of one instance of work.
@@ -317,7 +326,6 @@ impl RunningWork {
     }
 
     /// The jobs that have an attempt in progress.
-    #[cfg(feature = "service")]
     pub(crate) fn job_names(&self) -> Vec<String> {
         self.running.lock().iter().filter_map(|work| work.purpose().job.clone()).collect()
     }

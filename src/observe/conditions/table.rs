@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use serde::Serialize;
 
+use crate::raft::codes::coded;
 use crate::raft::config::tolerance_for;
 
 /// No longer tolerance is advised: a successor that takes over in seconds costs less.
@@ -18,13 +19,8 @@ const TOLERANCE_ADVISED_MAX: Duration = Duration::from_secs(10);
 /// From this offset, `clocks_differ` blocks a rollout: a new leader's runs could be overdue.
 pub(crate) const CLOCK_OFFSET_HARMFUL: Duration = Duration::from_secs(10);
 
-/// The cause of a `disk_not_admitted` whose reporter runs on a disk that the record has replaced.
-pub const CAUSE_REPLACED_DISK: &str = "replaced_disk";
-
-/// The cause of a `disk_not_admitted` that a leader raises for followers on replaced disks.
-pub const CAUSE_FOLLOWER_DISK: &str = "follower_disk";
-
-/// The words for that cause. Those of the kind are about the reporter's own disk.
+/// The words for a `disk_not_admitted` with the cause `follower_disk`. Those of the kind are about
+/// the reporter's own disk.
 pub const FOLLOWER_DISK_WORDS: &str =
     "a follower cannot vote, because it runs on a disk that the membership record has replaced";
 /// The advice that goes with those words.
@@ -80,7 +76,22 @@ pub enum Subject {
     Group,
 }
 
+/// The part of a service that a condition concerns.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Area {
+    /// Members, their disks and their network.
+    Cluster,
+    /// The application on the member that reports it.
+    Work,
+    /// The jobs. Every member reads the same job table, so several may report the same.
+    Jobs,
+}
+
+coded!(Severity, ConditionKind);
+
 impl Severity {
+    const ALL: &[Severity] = &[Severity::Ticket, Severity::Page];
+
     /// Returns the stable name, `ticket` or `page`, which is also the label of the shipped alerts.
     #[must_use]
     pub fn code(self) -> &'static str {
@@ -98,7 +109,7 @@ pub fn parse_severity(code: &str) -> Severity {
 }
 
 macro_rules! kinds {
-    ($($(#[$doc:meta])* $name:ident $code:literal $severity:ident $rollout:ident $subject:ident $words:literal,)*) => {
+    ($($(#[$doc:meta])* $name:ident $code:literal $severity:ident $rollout:ident $subject:ident $area:ident $words:literal,)*) => {
         /// The kind of a condition: a lasting problem that an operator should know of.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
         #[serde(rename_all = "snake_case")]
@@ -135,6 +146,14 @@ macro_rules! kinds {
             }
         }
 
+        impl Area {
+            /// Returns the area of that kind.
+            #[must_use]
+            pub fn of(kind: ConditionKind) -> Area {
+                match kind { $(ConditionKind::$name => Area::$area,)* }
+            }
+        }
+
         impl Subject {
             /// Returns whom the remedy for that kind concerns.
             #[must_use]
@@ -147,131 +166,131 @@ macro_rules! kinds {
 
 kinds! {
     /// Bootstrap is waiting for members.
-    WaitsForMembers "waits_for_members" Page Waits Peers
+    WaitsForMembers "waits_for_members" Page Waits Peers Cluster
         "waiting for all members: bootstrapping a cluster needs every one of them",
     /// The membership record does not list this node.
-    NotAMember "not_a_member" Ticket Waits Reporter
+    NotAMember "not_a_member" Ticket Waits Reporter Cluster
         "this node is not a member of the cluster: ask the leader to add it",
     /// The membership record lists another disk for this node, which therefore cannot vote. A
     /// leader reports it for followers on replaced disks, which are then the condition's peers. It
     /// blocks no rollout if such a disk is that of a second process, and the member itself votes.
-    DiskNotAdmitted "disk_not_admitted" Ticket Waits Reporter
+    DiskNotAdmitted "disk_not_admitted" Ticket Waits Reporter Cluster
         "this disk has no vote until a leader has admitted it",
     /// A write to this node's storage failed, so it does not vote.
-    StorageFailed "storage_failed" Page Waits Reporter
+    StorageFailed "storage_failed" Page Waits Reporter Cluster
         "a write to storage failed: this node does not vote",
     /// Too few voters answer.
-    NoQuorum "no_quorum" Page Waits Peers
+    NoQuorum "no_quorum" Page Waits Peers Cluster
         "no quorum is reachable, so no leader can be elected",
     /// No leader is known, although a quorum answers. It is a ticket if other voters follow a
     /// leader, so that only the link to it is broken.
-    NoLeader "no_leader" Page Waits Both
+    NoLeader "no_leader" Page Waits Both Cluster
         "no leader is known",
     /// Round trips to other members are too long for the timing.
-    TooFar "too_far" Page Waits Group
+    TooFar "too_far" Page Waits Group Cluster
         "round trips between members are too long for the timing, so no leader is elected or keeps its lease",
     /// The disk of this node is slow.
-    StorageSlow "storage_slow" Ticket Waits Reporter
+    StorageSlow "storage_slow" Ticket Waits Reporter Cluster
         "the disk of this node is slow, and elections wait for it",
     /// Too few members still have their disks to give a member's new disk the right to vote.
-    DiskAdmissionImpossible "disk_admission_impossible" Page Waits Group
+    DiskAdmissionImpossible "disk_admission_impossible" Page Waits Group Cluster
         "too few members with their disks are left to admit a new disk",
     /// This node leads, but the application runs no work on it.
-    LeadsWithoutWork "leads_without_work" Page Waits Reporter
+    LeadsWithoutWork "leads_without_work" Page Waits Reporter Work
         "this node leads, and no work runs or waits here",
     /// The work of this leader is stalled.
-    WorkStalled "work_stalled" Page Waits Reporter
+    WorkStalled "work_stalled" Page Waits Reporter Work
         "the work of this leader has not reported progress within its timeout",
     /// Another member answers at a member's address, or this node receives requests for another
     /// member.
-    WrongAddress "wrong_address" Ticket Waits Both
+    WrongAddress "wrong_address" Ticket Waits Both Cluster
         "member addresses are mixed up, or several replicas have the same id",
     /// Requests or replies arrive from another cluster.
-    OtherCluster "other_cluster" Ticket Waits Group
+    OtherCluster "other_cluster" Ticket Waits Group Cluster
         "a node of another cluster answers at a member's address, or sends requests to this node",
     /// Requests or replies arrive from another cluster with the same name.
-    OtherBootstrap "other_bootstrap" Page Waits Group
+    OtherBootstrap "other_bootstrap" Page Waits Group Cluster
         "another cluster with the same name was bootstrapped separately",
     /// A member is configured with different timing.
-    OtherTiming "other_timing" Ticket Proceeds Group
+    OtherTiming "other_timing" Ticket Proceeds Group Cluster
         "members are configured with different timing, and use the leader's",
     /// The wall clock of a member is off by more than 50 ms. The protocol does not read it, so that
     /// elections and leases hold all the same. It blocks a rollout only from 10 s.
-    ClocksDiffer "clocks_differ" Ticket Waits Both
+    ClocksDiffer "clocks_differ" Ticket Waits Both Cluster
         "the wall clocks of members differ, so their logs and traces may appear out of order",
     /// A node that is not a member sends requests.
-    UnknownNode "unknown_node" Ticket Waits Peers
+    UnknownNode "unknown_node" Ticket Waits Peers Cluster
         "a node that is not a member sends requests to this node",
     /// A message has an implausibly high term.
-    AbsurdTerm "absurd_term" Ticket Waits Reporter
+    AbsurdTerm "absurd_term" Ticket Waits Reporter Cluster
         "messages with implausibly high terms are arriving",
     /// The term numbers are exhausted.
-    TermExhausted "term_exhausted" Page Waits Group
+    TermExhausted "term_exhausted" Page Waits Group Cluster
         "term numbers are exhausted: bootstrap a new cluster",
     /// This node has no state, and another node holds the record of a cluster with this name.
-    ClusterExists "cluster_exists" Page Waits Reporter
+    ClusterExists "cluster_exists" Page Waits Reporter Cluster
         "this node has no state and does not bootstrap a cluster, because one exists",
     /// New certificate files failed validation.
-    CertificateRejected "certificate_rejected" Ticket Waits Reporter
+    CertificateRejected "certificate_rejected" Ticket Waits Reporter Cluster
         "the new certificate files were rejected, and the previous ones stay in use",
     /// A certificate in the chain of this node is near its expiry, or past it.
-    CertificateExpiring "certificate_expiring" Ticket Waits Reporter
+    CertificateExpiring "certificate_expiring" Ticket Waits Reporter Cluster
         "the certificate chain needs renewal",
     /// The work of this node failed, and that was not the only recent failure in the group.
-    WorkFailing "work_failing" Page Waits Reporter
+    WorkFailing "work_failing" Page Waits Reporter Work
         "the work keeps failing",
     /// A run of a scheduled job has used up its attempts, and no repeat or later run has succeeded.
-    JobGaveUp "job_gave_up" Page Proceeds Group
+    JobGaveUp "job_gave_up" Page Proceeds Group Jobs
         "a scheduled run gave up",
     /// A run of a scheduled job, or its retry, has not started in time.
-    JobOverdue "job_overdue" Page Waits Leader
+    JobOverdue "job_overdue" Page Waits Leader Jobs
         "a scheduled run is overdue",
     /// A continuous job has failed twice, or a scheduled one in two runs, and has not recovered.
-    JobFailing "job_failing" Page Waits Group
+    JobFailing "job_failing" Page Waits Group Jobs
         "a job keeps failing",
     /// A job has run for a due time that is far ahead of a later leader's clock.
-    JobClock "job_clock" Page Proceeds Group
+    JobClock "job_clock" Page Proceeds Group Jobs
         "a job ran for a future time, so a leader's clock is or was wrong",
     /// This leader cannot read or extend the job table.
-    JobTable "job_table" Page Waits Reporter
+    JobTable "job_table" Page Waits Reporter Jobs
         "jobs do not run, because the job table is unusable or full",
     /// The command of `hustings run --standby`, or a client of the socket, keeps exiting.
-    CommandFailing "command_failing" Page Waits Reporter
+    CommandFailing "command_failing" Page Waits Reporter Work
         "the command keeps exiting",
     /// This member serves a socket or a `Service`, and no work has asked to lead for a long time.
-    WorkAbsent "work_absent" Page Waits Reporter
+    WorkAbsent "work_absent" Page Waits Reporter Work
         "no work waits here, so this member cannot take over",
     /// Voters with healthy disks answer this leader's heartbeats, but do not receive its record.
-    CommitStalled "commit_stalled" Page Waits Reporter
+    CommitStalled "commit_stalled" Page Waits Reporter Cluster
         "this leader cannot commit although its heartbeats are answered, as when the network drops large packets",
     /// A voter answers this leader's heartbeats, but does not receive its records. The others do.
-    ReplicationStalled "replication_stalled" Page Waits Peers
+    ReplicationStalled "replication_stalled" Page Waits Peers Cluster
         "a voter receives heartbeats but no records, as when the network drops large packets, so it cannot replace another",
     /// Work runs on although it was cancelled, or the tokio runtime of a `Service` is blocked. So
     /// its process cannot run the work again. It is a ticket while the work has time left.
-    WorkStuck "work_stuck" Page Waits Reporter
+    WorkStuck "work_stuck" Page Waits Reporter Work
         "work is stuck and cannot be stopped: restart its process",
     /// Three or more attempts of a run have failed, and it has not given up yet.
-    JobRetrying "job_retrying" Ticket Proceeds Group
+    JobRetrying "job_retrying" Ticket Proceeds Group Jobs
         "a run keeps failing, and is still being retried",
     /// This member declares a job that the leader does not.
-    JobUndeclared "job_undeclared" Ticket Proceeds Leader
+    JobUndeclared "job_undeclared" Ticket Proceeds Leader Jobs
         "this member declares a job that the leader does not run",
     /// The job table holds a pause or an ordered run, and the leader does not apply it.
-    JobOrderIgnored "job_order_ignored" Ticket Proceeds Leader
+    JobOrderIgnored "job_order_ignored" Ticket Proceeds Leader Jobs
         "the leader does not apply an operator's order about a job",
     /// Work or a job that reported progress regularly has stopped reporting it, and still runs.
-    WorkSilent "work_silent" Ticket Proceeds Reporter
+    WorkSilent "work_silent" Ticket Proceeds Reporter Work
         "the work runs, but has stopped reporting progress",
     /// Due times of a scheduled job have passed without a run.
-    JobMissed "job_missed" Ticket Proceeds Group
+    JobMissed "job_missed" Ticket Proceeds Group Jobs
         "a job has missed due times",
     /// A job has been paused for an hour or more.
-    JobPaused "job_paused" Ticket Proceeds Group
+    JobPaused "job_paused" Ticket Proceeds Group Jobs
         "a job is still paused",
     /// A follower of this leader cannot reach another, although both run. It blocks a rollout only
     /// if no successor would be connected to a majority.
-    FollowersDisconnected "followers_disconnected" Ticket Waits Group
+    FollowersDisconnected "followers_disconnected" Ticket Waits Group Cluster
         "a link between running followers is broken",
 }
 

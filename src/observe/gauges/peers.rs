@@ -88,8 +88,7 @@ impl PeerGauges {
         f64::from_bits(self.clock_offset.load(Ordering::Relaxed))
     }
 
-    #[cfg(any(feature = "telemetry", feature = "sim"))]
-    pub(super) fn can_vote(&self) -> bool {
+    pub(crate) fn can_vote(&self) -> bool {
         self.votes() && !self.is_barred.load(Ordering::Relaxed)
     }
 

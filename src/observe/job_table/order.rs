@@ -2,20 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Entry, Reason, Table, WallTime, is_default};
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub(crate) enum Action {
-    Run,
-    Retry,
-    Pause,
-    Resume,
-    Cancel,
-    /// An action of a later release.
-    #[serde(other)]
-    Unknown,
-}
+use super::{Action, Entry, Reason, Table, WallTime, is_default};
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) struct OrderRecord {
@@ -62,18 +49,5 @@ impl Entry {
     /// The pause, unless the table shows that a later leader ran the job in spite of it.
     pub(crate) fn pause(&self) -> Option<&Pause> {
         self.paused.as_ref().filter(|pause| pause.term >= self.term)
-    }
-}
-
-impl Action {
-    pub(crate) fn code(self) -> &'static str {
-        match self {
-            Action::Run => "run",
-            Action::Retry => "retry",
-            Action::Pause => "pause",
-            Action::Resume => "resume",
-            Action::Cancel => "cancel",
-            Action::Unknown => "unknown",
-        }
     }
 }

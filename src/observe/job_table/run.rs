@@ -5,36 +5,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Entry, Outcome, WallTime, is_default};
+use super::{Entry, Outcome, Reason, WallTime, is_default};
 use crate::raft::types::NodeId;
-
-/// Why an attempt ended, or why a due time did not succeed.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub(crate) enum Reason {
-    Succeeded,
-    Failed,
-    TimedOut,
-    /// A deploy, a transfer, a drain or a leaving worker ended it.
-    PlannedStop,
-    /// Its process or its lease ended, and no planned stop had begun.
-    Crashed,
-    /// An operator cancelled the run.
-    Cancelled,
-    /// It never started, because the job was paused.
-    Paused,
-    /// It never started, because the run before took longer than the period.
-    Overrun,
-    /// It never started, because the run before was still being retried.
-    Retrying,
-    /// It never started, because no leader ran the job.
-    Downtime,
-    /// It never started, because the leader was held up, as by slow commits or after a crash.
-    Delayed,
-    /// Another release recorded no reason, or one that this release does not know.
-    #[serde(other)]
-    Unknown,
-}
 
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
@@ -132,25 +104,6 @@ impl Entry {
         match self.run.as_deref() {
             Some(run) if run.excused && run.due == self.gave_up => run.gave_up,
             _ => self.gave_up,
-        }
-    }
-}
-
-impl Reason {
-    pub(crate) fn code(self) -> &'static str {
-        match self {
-            Reason::Succeeded => "succeeded",
-            Reason::Failed => "failed",
-            Reason::TimedOut => "timed_out",
-            Reason::PlannedStop => "planned_stop",
-            Reason::Crashed => "crashed",
-            Reason::Cancelled => "cancelled",
-            Reason::Paused => "paused",
-            Reason::Overrun => "overrun",
-            Reason::Retrying => "retrying",
-            Reason::Downtime => "downtime",
-            Reason::Delayed => "delayed",
-            Reason::Unknown => "unknown",
         }
     }
 }

@@ -35,7 +35,8 @@ pub(super) struct InDataDir {
     unwritten: Vec<u8>,
     /// The number of lines discarded before `unwritten`.
     dropped: u64,
-    is_failing: bool,
+    /// The error of the latest write.
+    error: Option<String>,
     archiver: Archiver,
 }
 
@@ -47,7 +48,7 @@ impl InDataDir {
             bytes_max,
             unwritten: Vec::new(),
             dropped: 0,
-            is_failing: false,
+            error: None,
             archiver: Archiver::default(),
         }
     }
@@ -147,7 +148,8 @@ impl InDataDir {
 
     /// Logs only when writing begins to fail, or works again.
     fn log_change(&mut self, error: Option<io::Error>) {
-        if std::mem::replace(&mut self.is_failing, error.is_some()) == error.is_some() {
+        let before = std::mem::replace(&mut self.error, error.as_ref().map(ToString::to_string));
+        if before.is_some() == error.is_some() {
             return;
         }
         let file = self.space.files.current.display().to_string();
@@ -184,6 +186,10 @@ impl Write for InDataDir {
 impl Sink for InDataDir {
     fn sync(&mut self) -> io::Result<()> {
         Ok(())
+    }
+
+    fn held_back_for(&self) -> Option<String> {
+        self.error.clone()
     }
 
     fn snapshot(&mut self) -> io::Result<Snapshot> {

@@ -18,6 +18,11 @@ pub(super) trait Sink: Write + Send + 'static {
         Ok(None)
     }
 
+    /// Returns the error for which accepted lines wait in memory.
+    fn held_back_for(&self) -> Option<String> {
+        None
+    }
+
     /// Returns everything written so far.
     fn snapshot(&mut self) -> io::Result<Snapshot> {
         Err(not_a_file())

@@ -54,6 +54,10 @@ struct Part {
 }
 
 impl Source {
+    pub(crate) fn write_error(&self) -> Arc<Mutex<Option<String>>> {
+        self.0.write_error.clone()
+    }
+
     /// Returns a snapshot of everything observed so far. Blocks while the journal's disk does.
     /// Fails with `ErrorKind::Unsupported` if the journal is not written to a regular file.
     pub(crate) fn snapshot(&self) -> io::Result<Snapshot> {

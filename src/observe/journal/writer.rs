@@ -88,10 +88,14 @@ pub(super) fn run(shared: &Arc<Shared>, sink: impl Sink, torn: bool) {
         let must_sync = flush_number > shared.lock().flushes_done;
         let written =
             writer.write(&mut batch, dropped, must_sync || closed || !snapshots.is_empty());
+
+        // Every batch retries after a failure, so `written` is an error if lines are missing.
+        let write_error = written.as_ref().err().map(ToString::to_string);
+        *shared.write_error.lock() = write_error.clone().or_else(|| writer.sink.held_back_for());
+
         for requester in snapshots {
             let snapshot = writer.sink.snapshot();
-            // Every batch retries after a failure, so `written` is an error if lines are missing.
-            let write_error = written.as_ref().err().map(ToString::to_string);
+            let write_error = write_error.clone();
             let _ = requester.send(snapshot.map(|snapshot| snapshot.with_write_error(write_error)));
         }
 

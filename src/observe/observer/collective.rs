@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::observe::conditions::PeerCause;
+use crate::raft::codes::coded;
 use crate::raft::event::Role;
 use crate::raft::message::{Identity, MemberHealth, Willingness};
 use crate::raft::record::RecordId;
@@ -67,6 +68,8 @@ pub struct MemberState {
     pub disk: DiskState,
     /// Whether this follower's disk is not admitted, and does not ask to be.
     pub(crate) has_replaced_disk: bool,
+    /// Whether it would grant a vote now. Only the leader knows that, of the voters in contact.
+    pub(crate) can_vote: Option<bool>,
     /// The estimated duration of the member's latest awaited write. For another member it includes
     /// processing time.
     pub disk_latency: Option<Duration>,
@@ -106,7 +109,12 @@ pub enum DiskState {
     Failed,
 }
 
+coded!(DiskState);
+
 impl DiskState {
+    const ALL: &[DiskState] =
+        &[DiskState::Unknown, DiskState::Good, DiskState::Amnesiac, DiskState::Failed];
+
     /// Returns a stable name for the disk state, such as `good`.
     #[must_use]
     pub fn code(self) -> &'static str {

@@ -2,6 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::observe::code::Code;
+use crate::observe::codes::{JobAction, JobOutcome, JobReason, WaitCode};
 use crate::observe::job_table::{Entry, Loss, OrderRecord, Outcome};
 use crate::observe::status::job_wait::JobWait;
 use crate::raft::types::Term;
@@ -20,9 +22,8 @@ pub struct JobStatus {
     pub due: Option<String>,
     /// The number of its last attempt, from 1; 0 if it has never started.
     pub attempt: u32,
-    /// That attempt's outcome: `running`, `succeeded`, `failed`, `timed_out`, `interrupted`,
-    /// `stopped`, or `unknown` if its leader was lost.
-    pub outcome: Option<String>,
+    /// That attempt's outcome. It is `unknown` if its leader was lost.
+    pub outcome: Option<Code<JobOutcome>>,
     /// The text of its last failure, until it succeeds or recovers.
     pub error: Option<String>,
     /// The unsuccessful attempts since it last succeeded or recovered.
@@ -33,10 +34,9 @@ pub struct JobStatus {
     pub missed: u64,
     /// The earliest due time that has not started; `None` for a continuous job.
     pub next_due: Option<String>,
-    /// Why the last attempt ended: `succeeded`, `failed`, `timed_out`, `planned_stop`, `crashed` or
-    /// `cancelled`. `None` while it runs, or if its leader recorded no reason.
+    /// Why the last attempt ended. `None` while it runs, or if its leader recorded no reason.
     #[serde(default)]
-    pub reason: Option<String>,
+    pub reason: Option<Code<JobReason>>,
     /// Whether that attempt returned without an error after it was cancelled.
     #[serde(default)]
     pub late: bool,
@@ -62,23 +62,8 @@ pub struct JobStatus {
     #[serde(default)]
     pub held: bool,
     /// What it waits for. Only the leader knows that, and says nothing while the job runs.
-    ///
-    /// | code | it waits for |
-    /// |---|---|
-    /// | `due_time` | its next due time |
-    /// | `backoff` | the end of the delay before a retry |
-    /// | `resume` | an operator, who has paused it |
-    /// | `commit` | a majority to store the job table |
-    /// | `handover` | the next leader, since this one is finishing other runs |
-    /// | `move` | a moment without runs, at which leadership moves |
-    /// | `clock` | the leader's clock, which is behind a due time that has already run |
-    /// | `turn` | another run that the same crash interrupted |
-    /// | `member` | another member: to make its last attempt, or to return after it crashed there |
-    /// | `stuck_attempt` | the end of an attempt that was cancelled |
-    /// | `lease` | the end of the former leader's lease, or a renewal by a blocked client |
-    /// | `table` | a usable job table with room for it |
     #[serde(default)]
-    pub waits_for: Option<String>,
+    pub waits_for: Option<Code<WaitCode>>,
     /// The end of that wait, if it is known. For a handover, it is the latest.
     #[serde(default)]
     pub waits_until: Option<String>,
@@ -125,7 +110,7 @@ pub struct JobLossStatus {
     pub count: u64,
     /// For a run, the [reason](JobStatus::reason) of its last attempt. For due times that never
     /// started: `paused`, `overrun`, `retrying`, `downtime` or `delayed`. Otherwise `unknown`.
-    pub reason: String,
+    pub reason: Code<JobReason>,
     /// Whether the last attempt may have done all its work, so that a repeat may do it twice.
     #[serde(default)]
     pub uncertain: bool,
@@ -152,7 +137,7 @@ pub struct OrderedRunStatus {
     /// The number of its last attempt, from 1; 0 if it has not started.
     pub attempt: u32,
     /// That attempt's [outcome](JobStatus::outcome).
-    pub outcome: Option<String>,
+    pub outcome: Option<Code<JobOutcome>>,
     /// The start of that attempt, while it runs.
     pub running_since: Option<String>,
     /// The text of its last failure.
@@ -169,8 +154,8 @@ pub struct JobOrderStatus {
     pub id: String,
     /// The job's name.
     pub job: String,
-    /// `run`, `retry`, `pause`, `resume` or `cancel`.
-    pub action: String,
+    /// What it orders.
+    pub action: Code<JobAction>,
     /// The operator who gave it.
     pub by: String,
     /// The time at which the leader accepted it.
@@ -178,7 +163,7 @@ pub struct JobOrderStatus {
     /// The due time of the run that it starts or cancels.
     pub due: Option<String>,
     /// The [reason](JobStatus::reason) why that run ended; `None` until then, or without a run.
-    pub result: Option<String>,
+    pub result: Option<Code<JobReason>>,
     /// The text of that run's last failure.
     pub error: Option<String>,
 }
@@ -203,12 +188,12 @@ impl JobStatus {
             gave_up: entry.given_up().map(|due| due.to_string()),
             missed: entry.missed,
             next_due: entry.next.map(|due| due.to_string()),
-            reason: entry.reason().map(|reason| reason.code().to_owned()),
+            reason: entry.reason().map(Code::Known),
             late: details.is_some_and(|last| last.late),
             running_since: running_since(entry, leader_term),
             retry_at: retry_at(entry),
             held: entry.held.is_some() && entry.next <= entry.held,
-            waits_for: wait.map(|wait| wait.code.code().to_owned()),
+            waits_for: wait.map(|wait| wait.code.into()),
             waits_until: wait.and_then(|wait| wait.until).map(|until| until.to_string()),
             last_success: entry.last_success().map(|success| JobSuccessStatus {
                 due: success.due.to_string(),
@@ -230,7 +215,7 @@ impl JobLossStatus {
             first: loss.first.to_string(),
             due: loss.due.to_string(),
             count: loss.count,
-            reason: loss.reason.code().to_owned(),
+            reason: loss.reason.into(),
             uncertain: loss.uncertain,
             error: loss.error.clone(),
         }
@@ -255,22 +240,22 @@ impl JobOrderStatus {
         JobOrderStatus {
             id: order.id.clone(),
             job: order.job.clone(),
-            action: order.action.code().to_owned(),
+            action: order.action.into(),
             by: order.by.clone(),
             at: order.at.to_string(),
             due: order.due.map(|due| due.to_string()),
-            result: order.result.map(|reason| reason.code().to_owned()),
+            result: order.result.map(Code::Known),
             error: order.error.clone(),
         }
     }
 }
 
-fn outcome(run: &Entry, leader_term: Option<Term>) -> Option<String> {
+fn outcome(run: &Entry, leader_term: Option<Term>) -> Option<Code<JobOutcome>> {
     let outcome = match run.outcome? {
         Outcome::Running if !run.runs_under(leader_term) => Outcome::Unknown,
         outcome => outcome,
     };
-    Some(outcome.code().to_owned())
+    Some(outcome.into())
 }
 
 fn running_since(run: &Entry, leader_term: Option<Term>) -> Option<String> {

@@ -2,6 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::observe::code::Code;
+use crate::observe::codes::RequestsCode;
+
 /// Whether a leader with a [`Requests`](crate::guide::requests) admits
 /// requests, and its *gap*: the present or last time of its term in which it admitted none.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -9,20 +12,10 @@ use serde::{Deserialize, Serialize};
 pub struct RequestsStatus {
     /// The term of the leadership. A follower reports the last one in which it led.
     pub term: u64,
-    /// `admitted`, or why the member admits no requests:
-    ///
-    /// | code | meaning |
-    /// |---|---|
-    /// | `starting` | Its lease is not exclusive yet, or its first health check has not ended. |
-    /// | `setting_up` | Its set-up runs. |
-    /// | `check_failing` | Its health check fails. |
-    /// | `check_flapping` | Its health check keeps changing its result, so it admits requests only at times. |
-    /// | `stopping` | It waits for the open requests, in a handover or after a pause. |
-    /// | `paused` | An operator has paused the job `requests`. |
-    /// | `ended` | The job has ended, or has lost the lease. |
-    pub state: String,
+    /// Whether the member admits requests, and if not, why.
+    pub state: Code<RequestsCode>,
     /// The state that caused the gap.
-    pub gap_cause: String,
+    pub gap_cause: Code<RequestsCode>,
     /// The error of the health check, if that caused the gap.
     pub error: Option<String>,
     /// The milliseconds since the gap began.

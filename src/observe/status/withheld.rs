@@ -20,7 +20,7 @@ const PUBLIC: &[(&str, &[&str])] = &[
     ("", &["version", "cluster", "group", "groups", "node", "role", "leader", "advertised"]),
     ("", &["election_trace_id", "health", "verdict", "working", "other_clusters"]),
     (".work", &["state", "application"]),
-    (".work.last_failure", &["kind"]),
+    (".work.last_failure", &["kind", "job"]),
     (".work.command.last_exit", &["kind"]),
     (".requests", &["state", "gap_cause"]),
     (".jobs", &["name", "schedule", "due", "outcome", "gave_up", "next_due", "reason"]),
@@ -35,6 +35,7 @@ const PUBLIC: &[(&str, &[&str])] = &[
     (".members", &["undeclared_jobs"]),
     (".members.fault", &["kind"]),
     (".conditions", &["kind", "advice", "severity", "jobs", "peers"]),
+    (".conditions", &["blocked_jobs", "cause", "in_progress"]),
     (".elections", &["candidate"]),
     // These sentences quote errors, so each is composed of parts that a `Reader` has passed.
     ("", &["unready"]),
@@ -167,7 +168,7 @@ mod tests {
             "version": "v", "cluster": "c", "group": "g", "groups": ["g"], "node": "a", "role": "r",
             "term": 1, "leader": "a", "election_trace_id": "e", "advertised": "a", "health": "h",
             "verdict": "v", "ready": false, "unready": "u", "working": "w", "other_clusters": ["o"],
-            "work": work, "jobs": [job], "members": [member],
+            "journal_error": error, "work": work, "jobs": [job], "members": [member],
             "requests": {
                 "term": 1, "state": "s", "gap_cause": "g", "error": error, "gap_began_ago_ms": 1,
             },
@@ -178,7 +179,7 @@ mod tests {
             "telemetry": {"state": "s", "message": error},
             "conditions": [{
                 "kind": "k", "for_ms": 1, "message": "m", "advice": "a", "severity": "s",
-                "jobs": ["j"], "peers": ["b"],
+                "jobs": ["j"], "peers": ["b"], "blocked_jobs": ["j"], "cause": "c", "in_progress": ["j"],
             }],
             "elections": [{"candidate": "a", "term": 1, "ago_ms": 1, "told": "t"}],
         });
@@ -207,6 +208,7 @@ mod tests {
             blocks_rollout: true,
             jobs: Vec::new(),
             blocked_jobs: Vec::new(),
+            in_progress: Vec::new(),
             cause: None,
             links: Vec::new(),
         };

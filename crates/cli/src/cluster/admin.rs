@@ -8,8 +8,7 @@
 mod groups;
 pub(crate) mod handover;
 mod progress;
-pub(crate) mod refusal;
-mod removal;
+pub(crate) mod removal;
 pub(crate) mod runs;
 
 use std::io::{self, Write};
@@ -169,8 +168,7 @@ impl<'a> AdminClient<'a> {
                 Err(CommandError::Unanswered { address: address.to_owned(), error })
             }
             Err(refused) => {
-                let client = AdminClient { address, ..*self };
-                let reason = refusal::narrowed(&client, order, group, refused.to_string()).await;
+                let reason = refused.to_string();
                 Err(CommandError::Refused { address: address.to_owned(), reason })
             }
         }

@@ -14,7 +14,7 @@ pub(crate) fn note(member: &MemberStatus, own: Option<&Status>) -> String {
         (Willingness::Witness, own.is_some_and(|own| own.witness)),
         (Willingness::Unfit, false),
     ] {
-        if is_set || member.willingness.as_deref() == Some(willingness.code()) {
+        if is_set || member.willingness == Some(willingness.into()) {
             parts.push(bracketed(willingness.code()));
         }
     }

@@ -3,12 +3,13 @@
 pub(crate) mod jobs;
 pub(crate) mod partial;
 pub(crate) mod problems;
+pub(crate) mod requests;
 pub(crate) mod work;
 
 use hustings::status::ElectionStatus;
 use hustings_trace::internal::printable;
 
-use super::health::partial::sources;
+use super::health::contact::sources;
 use super::health::several_leaders;
 use super::survey::{Group, format_age};
 

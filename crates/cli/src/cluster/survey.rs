@@ -10,8 +10,10 @@ use std::time::Duration;
 
 use clap::Args;
 use hustings::NodeId;
+use hustings::event::Role;
 use hustings::internal::grpc::{Security, status};
 use hustings::message::CallError;
+use hustings::observer::ConditionKind;
 use hustings::status::Status;
 use hustings::transport::grpc::Tls;
 use hustings::types::{ClusterId, GroupId};
@@ -94,6 +96,24 @@ pub(crate) struct Survey {
     pub(crate) groups: BTreeMap<String, Group>,
     /// The addresses that did not reply, and that belong to no known member.
     pub(crate) unanswered: Vec<(String, CallError)>,
+    pub(crate) uses_tls: bool,
+}
+
+impl Survey {
+    /// Returns the remedy for an address that gave no status.
+    pub(crate) fn remedy_for(&self, error: &CallError) -> &'static str {
+        match error {
+            CallError::Tls(_) if !self.uses_tls => {
+                "pass --tls DIR, with a certificate that the members' CA has signed."
+            }
+            CallError::Tls(_) => {
+                "renew or replace the certificate or the CA that the error names: `its` is the \
+                 member's, and `this node` is --tls. A member reloads its files, so restart none: \
+                 it would not start with invalid ones."
+            }
+            _ => "check the address and --tls, that the member runs, and the network to it.",
+        }
+    }
 }
 
 /// One group as its members see it.
@@ -104,6 +124,8 @@ pub(crate) struct Group {
     pub(crate) reached_at: BTreeMap<NodeId, String>,
     /// The address and error of each member that did not reply.
     pub(crate) unreachable: BTreeMap<NodeId, (String, CallError)>,
+    /// Those of them at whose address another node replied.
+    pub(crate) displaced: BTreeSet<NodeId>,
     /// Set if a missing reply does not imply that the member is down.
     pub(crate) partial: Option<PartialView>,
     /// The [`ConnectionArgs::tls_flag`] that a suggested command needs.
@@ -165,6 +187,7 @@ impl<'a> Surveyor<'a> {
     /// Queries all members once, and decides which missing replies mean that a member is down.
     pub(crate) async fn survey(&mut self) -> Survey {
         let (mut survey, answered) = self.query_all().await;
+        survey.uses_tls = matches!(self.security, Security::Tls(_));
         survey.groups.retain(|_, group| !group.statuses.is_empty());
         for group in survey.groups.values_mut() {
             group.tls_flag.clone_from(&self.tls_flag);
@@ -228,6 +251,9 @@ impl<'a> Surveyor<'a> {
             {
                 let group = survey.groups.entry(format!("{cluster}/{group}")).or_default();
                 group.unreachable.insert(node.clone(), (address.clone(), error));
+                if answer.is_ok() {
+                    group.displaced.insert(node.clone());
+                }
             }
 
             match (answer, expected) {
@@ -357,9 +383,14 @@ impl Group {
         let has_stepped_down = self.statuses.get(leader).is_some_and(|own| {
             own.term >= term
                 && own.leader.is_none()
-                && !matches!(&*own.role, "leader" | "candidate")
+                && !matches!(own.role.known(), Some(Role::Leader | Role::Candidate))
         });
         (!has_stepped_down).then_some((leader, term))
+    }
+
+    /// The leader's own status, if it has replied.
+    pub(crate) fn leader_status(&self) -> Option<&Status> {
+        self.statuses.get(self.leader()?.0)
     }
 
     /// The statuses of the members that claim to lead.
@@ -407,7 +438,7 @@ pub(crate) fn own_disk(status: &Status) -> Option<&str> {
     status.member(&status.node).map(|own| own.disk.as_str())
 }
 
-pub(crate) fn has_condition(status: &Status, kind: &str) -> bool {
+pub(crate) fn has_condition(status: &Status, kind: ConditionKind) -> bool {
     status.conditions.iter().any(|condition| condition.kind == kind)
 }
 

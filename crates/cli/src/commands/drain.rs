@@ -10,7 +10,7 @@ use hustings::internal::grpc::status;
 use hustings::internal::grpc::status::OrderError;
 use hustings_trace::internal::printable;
 
-use crate::cluster::admin::{AdminClient, handover, refusal, was_not_sent};
+use crate::cluster::admin::{AdminClient, handover, was_not_sent};
 use crate::cluster::survey::ConnectionArgs;
 use crate::terminal::output::stderr;
 use crate::verdict::Verdict;
@@ -71,7 +71,7 @@ impl Target {
             Err(OrderError::Call(error)) if !was_not_sent(&error) => {
                 format!("{error}. The outcome is unknown: it is safe to repeat the command")
             }
-            Err(error) => refusal::narrowed(&client, order, None, error.to_string()).await,
+            Err(error) => error.to_string(),
         };
         Err(format!("{address}: {reason}"))
     }

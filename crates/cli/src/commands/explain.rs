@@ -5,12 +5,14 @@ mod arguments;
 use std::io::{self, Write};
 
 use clap::Args;
-use hustings_trace::internal::explain::{self as trace, History, Moment, Review, Status, Wanted};
+use hustings_trace::internal::explain::{
+    self as trace, Explanation, History, Moment, Review, Status, Wanted,
+};
 
 use crate::evidence::histories::{
     ReportArgs, group_name, note_left_out, plain_group, read_lean_histories,
 };
-use crate::evidence::input::warn;
+use crate::evidence::input::{Input, warn};
 use crate::terminal::text::{fitted, is_taller_than_terminal};
 use crate::verdict::Verdict;
 
@@ -66,59 +68,110 @@ pub(super) fn print(
     let typed = std::env::args_os().skip(1).map(|argument| argument.to_string_lossy().into_owned());
     let evidence = arguments::of_evidence(typed, trace);
 
-    let mut printed = String::new();
-    for (at, review) in explained.iter_mut().enumerate() {
+    for review in &mut explained {
         review.set_arguments(&evidence);
         review.observed_until(input.observed_until());
         let (cluster, group) = (review.cluster.clone(), review.group.clone());
         review.set_target(input.target(&cluster, &group).unwrap_or_default());
-        let scope = Some((&*cluster, plain_group(&histories, &cluster, &group)));
-        let missing = input.missing(scope);
+        let missing = input.missing(Some((&cluster, plain_group(&histories, &cluster, &group))));
         review.note_missing_journals(missing.iter().map(|it| (it.node(), it.to_string())));
-
-        if arguments.asked.json {
-            writeln!(out, "{}", input.with_missing(scope, review.to_json()))?;
-            continue;
-        }
-        let gap = if at > 0 { "\n" } else { "" };
-        let text = if brief { review.brief() } else { review.to_string() };
-        writeln!(out, "{gap}{}", fitted(&text))?;
-        printed += &format!("{gap}{text}\n");
-        if review.explanation.is_none() {
-            input.note_missing(scope, out)?;
-        }
-        if let Some(trace) = review.explanation.as_ref().and_then(|explanation| explanation.trace) {
-            writeln!(out, "Trace: {}", input.trace_link(trace))?;
-        }
     }
 
-    for history in &replaced {
-        let note = format!(
-            "an earlier cluster {} ran until {} UTC, and was replaced; --at explains its incidents",
-            group_name(history),
-            history.span().1
-        );
-        match arguments.asked.json {
-            true => warn(&note),
-            false => writeln!(out, "{}", fitted(&format!("Note: {note}.")))?,
-        }
-    }
-
-    // An explanation has this note among its own.
-    for history in &histories {
-        let mut explanations = explained.iter().flat_map(|review| &review.explanation);
-        if !explanations.any(|it| (&it.cluster, &it.group) == (&history.cluster, &history.group)) {
-            note_left_out(history, arguments.asked.json, out)?;
-        }
-    }
-
-    // The notes below a report, and the prompt, take rows too.
-    if is_taller_than_terminal(&(printed + "\n\n\n")) && !arguments.asked.json {
-        explained.sort_by_key(|review| review.state.status != Status::Healthy);
-        let verdicts = Vec::from_iter(explained.iter().map(Review::verdict_line));
-        writeln!(out, "\n{}", fitted(&verdicts.join("\n")))?;
+    let reports =
+        Reports { input, histories: &histories, replaced: &replaced, explained: &explained };
+    match arguments.asked.json {
+        true => reports.print_json(out)?,
+        false => write!(out, "{}", fitted(&reports.text(brief)?))?,
     }
     Ok(Verdict::Success)
+}
+
+/// The review of each group, and what else the command has read.
+struct Reports<'a> {
+    input: &'a Input,
+    histories: &'a [History],
+    /// The clusters that others have replaced.
+    replaced: &'a [History],
+    explained: &'a [Review],
+}
+
+impl Reports<'_> {
+    fn print_json(&self, out: &mut dyn Write) -> io::Result<()> {
+        for review in self.explained {
+            writeln!(out, "{}", self.input.with_missing(self.scope(review), review.to_json()))?;
+        }
+        self.replaced.iter().for_each(|history| warn(&replacement_note(history)));
+        self.note_left_out(true, out)
+    }
+
+    fn text(&self, brief: bool) -> io::Result<String> {
+        // The brief report of a single group ends with its remedies, after any notes.
+        let mut out = Vec::new();
+        let mut last_remedies = String::new();
+        for (at, review) in self.explained.iter().enumerate() {
+            let gap = if at > 0 { "\n" } else { "" };
+            writeln!(out, "{gap}{}", if brief { review.summary() } else { review.to_string() })?;
+            self.print_sources(review, &mut out)?;
+
+            let remedies = if brief { review.remedies() } else { String::new() };
+            match self.explained.len() {
+                _ if remedies.is_empty() => {}
+                1 => last_remedies = remedies + "\n",
+                _ => writeln!(out, "{remedies}")?,
+            }
+        }
+
+        for history in self.replaced {
+            writeln!(out, "Note: {}.", replacement_note(history))?;
+        }
+        self.note_left_out(false, &mut out)?;
+
+        // If the first lines scroll off, the verdicts come again. The prompt takes a row too.
+        let mut text = String::from_utf8_lossy(&out).into_owned();
+        if is_taller_than_terminal(&format!("{text}{last_remedies}\n")) {
+            let mut reviews = Vec::from_iter(self.explained);
+            reviews.sort_by_key(|review| review.state.status != Status::Healthy);
+            let verdicts = Vec::from_iter(reviews.into_iter().map(Review::verdict_line));
+            text += &format!("\n{}\n", verdicts.join("\n"));
+        }
+        Ok(text + &last_remedies)
+    }
+
+    /// Prints the journals that are missing, unless the review has them, and the link to the trace.
+    fn print_sources(&self, review: &Review, out: &mut dyn Write) -> io::Result<()> {
+        match &review.explanation {
+            None => self.input.note_missing(self.scope(review), out),
+            Some(Explanation { trace: Some(trace), .. }) => {
+                writeln!(out, "Trace: {}", self.input.trace_link(*trace))
+            }
+            Some(_) => Ok(()),
+        }
+    }
+
+    /// An explanation has this note among its own.
+    fn note_left_out(&self, is_json: bool, out: &mut dyn Write) -> io::Result<()> {
+        for history in self.histories {
+            let mut explanations = self.explained.iter().flat_map(|review| &review.explanation);
+            if !explanations
+                .any(|it| (&it.cluster, &it.group) == (&history.cluster, &history.group))
+            {
+                note_left_out(history, is_json, out)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn scope<'r>(&'r self, review: &'r Review) -> Option<(&'r str, &'r str)> {
+        Some((&review.cluster, plain_group(self.histories, &review.cluster, &review.group)))
+    }
+}
+
+fn replacement_note(history: &History) -> String {
+    format!(
+        "an earlier cluster {} ran until {} UTC, and was replaced; --at explains its incidents",
+        group_name(history),
+        history.span().1
+    )
 }
 
 /// Takes out the clusters that had been replaced by the wanted time, which by default is now.

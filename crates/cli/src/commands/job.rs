@@ -11,7 +11,7 @@ use std::io::{self, Write};
 use std::time::{Duration, SystemTime};
 
 use clap::{Args, Subcommand};
-use hustings::status::{JobOrder, JobOrderStatus, Status};
+use hustings::status::{JobAction, JobOrder, JobOrderStatus, Status};
 use hustings_trace::internal::printable;
 
 use crate::cluster::admin::Target;
@@ -249,7 +249,7 @@ fn warn_of_other_run(status: &Status, order: &JobOrderStatus) {
         format!("To end the ordered run, use `hustings job cancel` with --due {}", ordered.due);
 
     let is_retrying = job.retry_at.is_some() && job.paused.is_none();
-    if order.action == "pause" {
+    if order.action == JobAction::Pause {
         warn(&format!("the ordered run and its retries go on during the pause. {remedy}"));
     } else if let Some(due) =
         job.due.as_ref().filter(|_| is_retrying || job.running_since.is_some())

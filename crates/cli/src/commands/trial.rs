@@ -18,7 +18,7 @@ use hustings::NodeId;
 use hustings::internal::Order;
 use hustings::internal::grpc::status;
 use hustings::message::CallError;
-use hustings::status::Status;
+use hustings::status::{ApplicationCode, Status};
 use hustings_trace::internal::printable;
 use tokio::signal::ctrl_c;
 use tokio::task::LocalSet;
@@ -280,7 +280,7 @@ impl Trial<'_> {
         let mut others = group.statuses.values().filter(|it| Some(&it.node) != self.node.as_ref());
         group.partial.is_none()
             && !group.statuses.values().all(evidence::is_new_group)
-            && !others.any(|it| !it.drained && !it.witness && gate::application(it) == "ready")
+            && !others.any(can_work)
     }
 
     /// Quotes a command for this member.
@@ -310,4 +310,8 @@ fn parse_duration(text: &str) -> Result<Duration, &'static str> {
     let range = Duration::from_secs(1)..=Duration::from_hours(30 * 24);
     let duration = humantime::parse_duration(text).ok().filter(|it| range.contains(it));
     duration.ok_or("expected a duration from 1s to 30days, such as 30s or 5m")
+}
+
+fn can_work(status: &Status) -> bool {
+    !status.drained && !status.witness && gate::application(status) == Some(ApplicationCode::Ready)
 }

@@ -13,12 +13,15 @@ use std::io::{self, Write};
 use std::time::{Duration, Instant, SystemTime};
 
 use clap::Args;
+use hustings::observer::ConditionKind;
 use hustings::observer::Severity;
+use hustings::status::Working;
 use hustings::status::{ConditionStatus, JobLossStatus, JobStatus, Status};
+use hustings_trace::internal::judge::{ProblemKind, describe_rating};
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use crate::cluster::health::{Health, describe_rating, remedy, several_leaders};
+use crate::cluster::health::{Health, several_leaders};
 use crate::cluster::jobs;
 use crate::cluster::summary::{self, partial, work};
 use crate::cluster::survey::{ConnectionArgs, Group, Survey, Surveyor, is_only_member};
@@ -170,8 +173,9 @@ fn changes_json(previous: &Facts, facts: &Facts) -> Vec<String> {
 fn facts(survey: &Survey) -> Facts {
     let mut facts = Facts::new();
     for (name, group) in &survey.groups {
+        let health = Health::of(group);
         facts.insert(name.clone(), leader_fact(group));
-        facts.insert(format!("verdict of {name}"), verdict_fact(name, group));
+        facts.insert(format!("verdict of {name}"), verdict_fact(name, &health));
         for job in jobs::of(group) {
             facts.extend(job_fact(job).map(|fact| (format!("{name} job {}", job.name), fact)));
         }
@@ -180,7 +184,7 @@ fn facts(survey: &Survey) -> Facts {
             facts.insert(format!("{name} {node}"), role_fact(name, status));
             for condition in &status.conditions {
                 let subject = format!("{name} {node} {}", condition.kind);
-                facts.insert(subject, condition_fact(name, group, status, condition));
+                facts.insert(subject, condition_fact(name, &health, status, condition));
             }
         }
         for node in group.absent() {
@@ -198,8 +202,7 @@ fn facts(survey: &Survey) -> Facts {
     facts
 }
 
-fn verdict_fact(name: &str, group: &Group) -> Fact {
-    let health = Health::of(group);
+fn verdict_fact(name: &str, health: &Health) -> Fact {
     Fact {
         fields: health.to_json(),
         suffix: health.progress().map(|age| format!(" ({age})")).unwrap_or_default(),
@@ -210,16 +213,21 @@ fn verdict_fact(name: &str, group: &Group) -> Fact {
 
 fn role_fact(group: &str, status: &Status) -> Fact {
     let mut words = vec![status.role.as_str(), if status.ready { "ready" } else { "not ready" }];
-    if status.working == "yes" {
+    if status.working == Working::Yes {
         words.push(work::started(status));
     }
     Fact::new(Topic::Role { group: group.to_owned(), is_ready: status.ready }, words.join(", "))
 }
 
-fn condition_fact(name: &str, group: &Group, status: &Status, condition: &ConditionStatus) -> Fact {
+fn condition_fact(
+    name: &str,
+    health: &Health,
+    status: &Status,
+    condition: &ConditionStatus,
+) -> Fact {
     let ConditionStatus { kind, message, advice, .. } = condition;
-    let topic = match kind.as_str() {
-        "job_overdue" => Topic::Overdue { group: name.to_owned() },
+    let topic = match kind.known() {
+        Some(ConditionKind::JobOverdue) => Topic::Overdue { group: name.to_owned() },
         _ => Topic::Condition,
     };
 
@@ -231,9 +239,17 @@ fn condition_fact(name: &str, group: &Group, status: &Status, condition: &Condit
             " [{}]",
             describe_rating(Some(severity), blocks && !is_only_member(status))
         ),
-        remedy: Some(remedy(group, status, condition)),
+        remedy: remedy_for(health, status, condition),
         ..Fact::new(topic, message.clone())
     }
+}
+
+/// A follower's report of jobs may be no problem of its own, because the leader has the same.
+fn remedy_for(health: &Health, status: &Status, condition: &ConditionStatus) -> Option<String> {
+    let kind = ProblemKind::Condition(condition.kind.clone());
+    let mut alike = health.judgement.problems.iter().filter(|problem| problem.kind == kind);
+    let own = alike.clone().find(|problem| problem.node.as_deref() == Some(status.node.as_str()));
+    Some(health.filled_in(own.or_else(|| alike.next())?.remedy.as_ref()?))
 }
 
 /// Leaves out successes, which would make a line of every run.

@@ -334,13 +334,12 @@ impl Input {
     /// Returns the arguments with which an admin command reaches a group, if a member was asked.
     pub(crate) fn target(&self, cluster: &str, group: &str) -> Option<Target> {
         let live = self.live().ok()?.borrow();
-        let (address, has_others) = live.address_in(&format!("{cluster}/{group}"))?;
-        let group = match has_others || self.group.is_some() {
-            true => Some(untrusted_argument(group)?),
-            false => None,
+        let target = live.target_in(&format!("{cluster}/{group}"))?.clone();
+        let group = match self.group {
+            Some(_) => Some(untrusted_argument(group)?),
+            None => target.group,
         };
-        let address = untrusted_argument(address);
-        Some(Target { address, group, tls: self.reach.tls_flag(), evidence: None })
+        Some(Target { group, tls: self.reach.tls_flag(), ..target })
     }
 
     fn addresses(&self) -> Vec<String> {

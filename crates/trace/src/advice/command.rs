@@ -17,7 +17,7 @@ pub struct Target {
 /// A command of `hustings`, without its [`Target`].
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Command {
-    pub(super) verb: &'static str,
+    verb: &'static str,
     scope: Scope,
     operands: Vec<String>,
     flags: Vec<String>,

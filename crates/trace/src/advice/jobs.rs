@@ -1,83 +1,19 @@
-//! The remedies for the conditions of jobs, and for lost runs.
-
-use std::collections::BTreeSet;
+//! The remedies for the conditions of jobs, and for a leader that admits no requests.
 
 use hustings::internal::conditions::{ConditionKind, REQUESTS_ADVICE, REQUESTS_JOB};
+use hustings::status::WaitCode;
 
 use super::command::plain_or;
+use super::losses::{Losses, repeat};
 use super::situation::{Case, Situation, named, only};
 use super::{Advice, Command};
 
-/// Lost runs that a retry could make up.
-#[derive(Debug, Clone, Default)]
-pub struct Losses<'a> {
-    /// Their jobs.
-    pub jobs: BTreeSet<&'a str>,
-    /// The reason codes, such as `failed` or `overrun`.
-    pub reasons: BTreeSet<&'a str>,
-    /// The number of runs, or 0 if it is unknown.
-    pub count: u64,
-    /// The due time of the last.
-    pub due: Option<&'a str>,
-    /// Whether one may have done its work.
-    pub is_uncertain: bool,
-    /// Whether an operator has paused or cancelled a run that `job retry --all` would repeat too.
-    pub has_intended: bool,
-    /// Whether a retry has passed over one that the job table may have dropped.
-    pub may_be_dropped: bool,
-}
-
-/// Returns the remedy for lost runs. `list` is the command that shows their due times.
-#[must_use]
-pub fn repeat(losses: &Losses<'_>, list: Command) -> Advice {
-    let has = |reasons: &[&str]| reasons.iter().any(|it| losses.reasons.contains(it));
-    let (job, retry) = (only(&losses.jobs), Command::on_group("job retry"));
-
-    let when = if has(&["failed", "timed_out", "crashed"]) { "after the repair, " } else { "" };
-    let mut advice = if losses.count == 1 {
-        let mut retry = retry.operand(job, "NAME");
-        if losses.due.is_some() {
-            retry = retry.option("--due", losses.due, "TIME");
-        }
-        Advice::new(format!("{when}repeat the last lost run with "))
-            + retry
-            + ", if it still matters."
-    } else if losses.has_intended {
-        Advice::new(format!("{when}repeat each run that matters with "))
-            + retry.operand(job, "NAME").option("--due", None, "TIME")
-            + ". "
-            + list
-            + " has the due times."
-    } else {
-        let retry = if job.is_some() { retry.operand(job, "NAME") } else { retry };
-        Advice::new(format!("{when}repeat the runs with "))
-            + retry.flag("--all")
-            + ". "
-            + list
-            + " has the due times."
-    };
-
-    let additions = [
-        (
-            losses.may_be_dropped,
-            " The job table keeps ten losses of a job: make up older ones without hustings.",
-        ),
-        (losses.is_uncertain, " A run may have done its work: check, then add --force."),
-        (
-            has(&["interrupted", "planned_stop"]),
-            " If planned stops cut runs off, raise `drain_limit`; a deploy may then wait that long.",
-        ),
-        (has(&["overrun"]), " After an `overrun`, make the job faster or its period longer."),
-    ];
-    for (_, words) in additions.into_iter().filter(|(applies, _)| *applies) {
-        advice = advice + words;
-    }
-    advice
-}
+pub(crate) const AWAIT_REQUESTS: &str = "wait for the open requests. To shorten such a wait, lower \
+    `Requests::finish_within`, which cuts off longer ones, and end long streams when their guard's \
+    `lost` returns.";
 
 /// Returns the remedy for a paused job, or for several if `job` is `None`.
-#[must_use]
-pub fn resume(job: Option<&str>, has_failed: bool) -> Advice {
+pub(crate) fn resume(job: Option<&str>, has_failed: bool) -> Advice {
     let command = Command::on_group("job resume").operand(job, "NAME");
     if job == Some(REQUESTS_JOB) {
         Advice::new("run ") + command + "."
@@ -90,29 +26,17 @@ pub fn resume(job: Option<&str>, has_failed: bool) -> Advice {
     }
 }
 
-/// Continues the remedy for failures that still go on.
-pub const ROLL_BACK: &str = " If the failures began with a deploy, roll it back.";
-
-/// Returns the remedy for work whose process has ended on these `members`.
-#[must_use]
-pub fn find_killer(members: &str) -> Advice {
-    Advice::new(format!(
-        "find out what ended the work's process on {members}: check its log and the kernel log \
-         (out of memory)."
-    ))
-}
-
-/// Continues a remedy, if jobs were running at several deaths. `job` is the likeliest cause.
-#[must_use]
-pub fn pause_killer(job: Option<&str>) -> Advice {
-    Advice::new(" If a job kills it, ")
-        + Command::on_group("job pause").operand(job, "NAME")
-        + " skips that job's runs, and saves the others. Resume it if the exits go on."
+/// Returns the remedy for a leader whose job `requests` does not run.
+pub(crate) fn await_admission() -> Advice {
+    Advice::new(
+        "run the command again. If this persists, check that `Requests::job` is among the jobs, \
+         and see what it waits for in ",
+    ) + Command::on_group("job list")
+        + "."
 }
 
 /// Returns the remedy for the failing health check of `Requests`.
-#[must_use]
-pub fn repair_check() -> Advice {
+pub(crate) fn repair_check() -> Advice {
     Advice::of_sentence(REQUESTS_ADVICE.to_owned())
 }
 
@@ -130,8 +54,8 @@ pub(super) fn remedy(it: &Situation<'_>) -> Option<Advice> {
         JobOverdue => overdue(it),
         JobPaused => resume(job, it.case == Case::Failed),
         JobGaveUp | JobMissed => {
-            let reasons = BTreeSet::from_iter((it.kind == JobGaveUp).then_some("failed"));
-            let losses = Losses { jobs: it.jobs.clone(), reasons, ..Losses::default() };
+            let has_failed = it.kind == JobGaveUp;
+            let losses = Losses { jobs: it.jobs.clone(), has_failed, ..Losses::default() };
             repeat(&losses, Command::on_group("job list"))
         }
         JobUndeclared if it.reporters.iter().eq(&it.leader) => Advice::new(format!(
@@ -172,24 +96,26 @@ fn failing(it: &Situation<'_>) -> Advice {
         return repair_check();
     }
 
-    let order = |verb| Command::on_group(verb).operand(only(&jobs), "NAME");
-    match (it.case, it.leader) {
-        (Case::FailsOnlyOnLeader, Some(leader)) => {
-            Advice::new(format!(
-                "repair what the error names, or roll back a deploy. If the cause is only on \
-                 {leader}, try another member: "
-            )) + Command::on_group("transfer")
+    // The repair comes first: most errors follow the work to any member.
+    let repair = Advice::new("repair what the error names, or roll back the deploy that began it.");
+    match (it.case, it.leader, only(&jobs)) {
+        (Case::FailsOnlyOnLeader, Some(leader), _) => {
+            repair
+                + format!(" If the fault is on {leader} alone, move the work with ")
+                + Command::on_group("transfer")
                 + ", which waits for the runs in progress, and restarts continuous jobs."
         }
-        _ if it.kind == ConditionKind::JobRetrying => {
-            Advice::new("repair what the error names, before the run gives up. ")
-                + order("job cancel")
-                + " ends the run, which is then lost."
+        (.., None) => repair,
+        (.., job) if it.kind == ConditionKind::JobRetrying => {
+            repair
+                + " To end the retries, use "
+                + Command::on_group("job cancel").operand(job, "NAME")
+                + "; the run is then lost."
         }
-        _ => {
-            Advice::new(
-                "if this began with a deploy, roll it back. Otherwise repair what the error names. ",
-            ) + order("job pause")
+        (.., job) => {
+            repair
+                + " "
+                + Command::on_group("job pause").operand(job, "NAME")
                 + " skips its runs meanwhile."
         }
     }
@@ -207,24 +133,24 @@ fn overdue(it: &Situation<'_>) -> Advice {
                 + ", which loses that run, and give the job a timeout. If it is only slow, give \
                    the job a longer period."
         }
-        Case::Failed | Case::Waits("backoff") => {
+        Case::Failed => {
             Advice::new("repair what the job's error names: the next run waits for the retries. ")
                 + cancel
                 + " ends them, and loses that run."
         }
-        Case::Waits("clock") => Advice::new(format!(
+        Case::Waits(Some(WaitCode::Clock)) => Advice::new(format!(
             "repair time synchronization (NTP) on {leader}, and then on all members."
         )),
-        Case::Waits("commit") => Advice::new(format!(
+        Case::Waits(Some(WaitCode::Commit)) => Advice::new(format!(
             "repair the members' disks, or the network from {leader}: a run starts only when a \
              majority has stored that."
         )),
-        Case::Waits("member") => Advice::new(
+        Case::Waits(Some(WaitCode::Member)) => Advice::new(
             "start the members that are down: the next attempt waits for another member.",
         ),
-        Case::Waits("stuck_attempt") => Advice::new(format!(
-            "restart the application on {leader}, which cuts off its other runs: a cancelled \
-             attempt has not ended."
+        Case::Waits(Some(WaitCode::StuckAttempt)) => Advice::new(format!(
+            "a cancelled attempt has not ended: restart the application on {leader} once its other \
+             runs have, because a restart cuts them off."
         )),
         Case::Waits(_) => {
             Advice::new("wait: the scheduler holds the job for a limited time. ")

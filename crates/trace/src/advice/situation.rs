@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 
 use hustings::internal::conditions::{ConditionKind, Subject};
+use hustings::status::WaitCode;
 
 use crate::name::list;
 
-/// A condition, and what is known around it. `status` takes that from the members' answers, and
-/// `why` from their records.
+/// A condition, and what is known around it.
 #[derive(Debug, Clone)]
 pub struct Situation<'a> {
     /// The condition.
@@ -33,6 +33,8 @@ pub enum Case<'a> {
     SecondProcess,
     /// The peers run on disks that others have replaced.
     FollowerDisk,
+    /// The reporters run on such disks.
+    ReplacedDisk,
     /// The clock of this member differs from all others.
     WrongClock(&'a str),
     /// The leader's work has finished.
@@ -41,16 +43,27 @@ pub enum Case<'a> {
     Standby(Option<&'a str>),
     /// The jobs have failed only on the leader, and another member could run them.
     FailsOnlyOnLeader,
-    /// Only jobs have failed, and each has succeeded since.
-    Recovered,
+    /// This part of the work stands still.
+    Restart(Restart),
     /// The job's last attempt has failed.
     Failed,
     /// The job's run before still runs.
     StillRuns,
-    /// The scheduler holds the job, with this code of `JobStatus::waits_for`.
-    Waits(&'a str),
+    /// The scheduler holds the job. `None` for a wait of a later release.
+    Waits(Option<WaitCode>),
     /// The application runs on every member, and declares no job on any.
     NoJobs,
+}
+
+/// The least that must be restarted to end a stall or a silence.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Restart {
+    /// A run of a scheduled job.
+    Run,
+    /// A continuous job.
+    ContinuousJob,
+    /// Work without jobs.
+    Work,
 }
 
 impl<'a> Situation<'a> {
@@ -91,6 +104,6 @@ pub(super) fn named(nodes: &BTreeSet<&str>) -> Option<String> {
 }
 
 /// Returns the name, if there is exactly one.
-pub(super) fn only<'a>(names: &BTreeSet<&'a str>) -> Option<&'a str> {
-    names.first().copied().filter(|_| names.len() == 1)
+pub(crate) fn only<'a>(names: &BTreeSet<&'a str>) -> Option<&'a str> {
+    if names.len() == 1 { names.first().copied() } else { None }
 }

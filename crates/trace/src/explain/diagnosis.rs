@@ -12,6 +12,7 @@ pub(super) mod fault;
 pub(super) mod health;
 pub(super) mod idle_jobs;
 pub(super) mod impasse;
+pub(super) mod job_records;
 pub(super) mod jobs;
 mod leaders;
 pub(super) mod links;
@@ -32,16 +33,17 @@ pub(super) mod work_status;
 pub(super) mod workers;
 
 // For `report`. Within this stage, import from the file, so that a cycle shows.
+pub(super) use crate::judge::Status;
 pub(super) use applications::DownApplications;
 pub(super) use cause::Cause;
 pub(super) use context::IncidentContext;
 pub(super) use dropped::DroppedWork;
 pub(super) use episode::{Episode, OUTAGE_MIN, episodes};
 pub(super) use fault::{Check, Doubt, Fault, Remedy};
-pub(super) use health::{Health, Status};
+pub(super) use health::Health;
 pub(super) use idle_jobs::{IdleJob, IdleReason};
 pub(super) use impasse::{Impasse, ImpasseKind, Stuck};
-pub(super) use jobs::{Failure, JobProblems, RepeatedRun};
+pub(super) use jobs::{Failure, JobProblems, RepeatedRun, open_loss};
 pub(super) use lost_steps::LostStep;
 pub(super) use ranking::NEAR;
 pub(super) use selection::{just_met, nearest, other_faults};

@@ -105,6 +105,10 @@ pub struct SignOfLife {
     /// Those of them that the member has lowered to a ticket that blocks no rollout.
     pub(crate) minor_conditions: Box<[Name]>,
     pub(crate) has_custom_transport: bool,
+    /// Whether the group has a job table, and its application runs and declares no job.
+    pub(crate) declares_no_job: bool,
+    /// `None` in the usual case, in which it has none of these to report.
+    pub(crate) troubles: Option<Box<Troubles>>,
     /// The release that wrote its journal, unless that is this one, which is among `settings`.
     pub(crate) release: Option<Name>,
     /// The member's settings by name. Only the first report of a process has them.
@@ -115,6 +119,15 @@ pub struct SignOfLife {
     pub(crate) continuous_jobs: u64,
     /// The state and the error of `Fact::Requests`, on a leader that serves requests.
     pub(crate) requests: Option<(Name, Option<Name>)>,
+}
+
+/// The problems in a sign of life that are no conditions.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Troubles {
+    /// On a leader: the voters in contact that would grant no vote.
+    pub(crate) cannot_vote: Box<[Name]>,
+    /// Why its journal cannot be written.
+    pub(crate) journal_error: Option<Name>,
 }
 
 /// The reported progress of one run of the work, as times before the record. Its start is no
@@ -211,5 +224,9 @@ pub struct Condition {
     pub(crate) jobs: Box<[Name]>,
     /// The overdue jobs that wait for their own previous run.
     pub(crate) blocked_jobs: Box<[Name]>,
+    /// The jobs that were in progress each time that the work died or fell silent.
+    pub(crate) in_progress: Box<[Name]>,
+    /// The broken links, each from a follower to the one that it does not reach.
+    pub(crate) links: Box<[(Name, Name)]>,
     pub(crate) clocks_ahead_ms: Box<[(Name, i64)]>,
 }

@@ -2,9 +2,10 @@
 
 use crate::{Fact, Name, Progress, Record, Who};
 use hustings::internal::conditions::ConditionKind;
+use hustings::status::JobReason;
 
 /// The reason to assume for missed runs without due times. Release 0.1.2 records only their number.
-pub(crate) const UNDATED_LOSS_REASON: &str = "overrun";
+pub(crate) const UNDATED_LOSS_REASON: JobReason = JobReason::Overrun;
 
 // The codes that the old releases wrote, whatever a later one calls them.
 const IDLE: &str = "idle";
@@ -68,4 +69,11 @@ pub(crate) fn application_fault(restarts: Option<u64>, is_absent: bool) -> Optio
     } else {
         None
     }
+}
+
+/// Up to release 0.1.1, failing work and a down application raised no condition. The spans of those
+/// releases have no monotonic time.
+pub(crate) fn lacks_work_conditions(record: &crate::Record) -> bool {
+    let crate::Fact::Alive(sign) = &record.fact else { return false };
+    matches!(sign.release.as_deref(), Some("0.1.0" | "0.1.1")) || record.local.is_none()
 }

@@ -2,8 +2,8 @@
 
 use super::{Admission, Lane, Machine, Now, Phase};
 use crate::app::jobs::due_times::FAR;
+use crate::observe::codes::WaitCode;
 use crate::observe::job_table::WallTime;
-use crate::observe::status::job_wait::WaitCode;
 
 impl Machine {
     /// Whether the job has run for a due time that is further ahead than skew explains.

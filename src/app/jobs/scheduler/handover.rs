@@ -97,6 +97,7 @@ impl Scheduler<'_> {
         }
 
         self.machine.record_move(cause);
+        self.lead.session.link.running_work.record_failed_job(&self.plan.jobs[job].name);
         self.failure = self.last_failures.remove(&job);
     }
 

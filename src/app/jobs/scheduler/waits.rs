@@ -2,9 +2,10 @@
 
 use super::{CLOCK_CHECK_INTERVAL, Scheduler};
 use crate::app::jobs::machine::Now;
+use crate::observe::codes::WaitCode;
 use crate::observe::job_table::WallTime;
 use crate::observe::reports::JobWaiting;
-use crate::observe::status::job_wait::{JobWait, WaitCode};
+use crate::observe::status::job_wait::JobWait;
 use crate::raft::types::Time;
 
 #[derive(Debug, Clone, Default)]
@@ -34,7 +35,7 @@ impl Scheduler<'_> {
             }
 
             if !tracked.is_reported && tracked.take_report(now.monotonic) {
-                let waits_for = wait.map_or("nothing", |wait| wait.code.code()).into();
+                let waits_for = wait.map_or(WaitCode::Nothing, |wait| wait.code).code().into();
                 let until = wait.and_then(|wait| wait.until).map(|until| until.to_string());
                 session.report(JobWaiting { job: spec.name.clone(), waits_for, until });
             }

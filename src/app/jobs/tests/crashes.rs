@@ -3,7 +3,7 @@
 //! crash, and `Start::job` is the job's index in the plan.
 
 use super::*;
-use crate::observe::status::job_wait::WaitCode;
+use crate::observe::codes::WaitCode;
 
 /// Starts the due runs, and interrupts them. Returns the numbers of their attempts.
 fn crash(leaders: &mut Leaders, plan: &Plan) -> Vec<u32> {

@@ -11,8 +11,8 @@ use rand::rngs::Xoshiro256PlusPlus;
 use rand::{RngExt, SeedableRng};
 
 use super::*;
+use crate::observe::codes::WaitCode;
 use crate::observe::job_table::Entry;
-use crate::observe::status::job_wait::WaitCode;
 
 struct Declared {
     name: &'static str,

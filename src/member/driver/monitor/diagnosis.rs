@@ -27,8 +27,9 @@ use crate::host::clock::Clock;
 use crate::member::driver::disk_check::DiskCheck;
 use crate::member::driver::peers::Peers;
 use crate::member::driver::standby::NoWork;
-use crate::member::work::running::{ApplicationFault, RunningWork};
+use crate::member::work::running::{ApplicationFault, FailedRun, RunningWork};
 use crate::net::transport::Unready;
+use crate::observe::codes::ConditionCause;
 use crate::observe::conditions::table::CLOCK_OFFSET_HARMFUL;
 use crate::observe::conditions::{
     Condition, ConditionKind, ConditionNews, PeerCause, Severity, same_bootstrap,
@@ -36,7 +37,6 @@ use crate::observe::conditions::{
 use crate::observe::gauges::DriverGauges;
 use crate::observe::observer::ClockOffset;
 use crate::observe::reports::Report;
-use crate::observe::work_state::WorkFailure;
 use crate::raft::event::EventKind;
 use crate::raft::message::{Reason, Reply, Verdict, Willingness};
 use crate::raft::node::{Input, Node, Output};
@@ -228,6 +228,9 @@ impl Diagnosis {
     /// Records whether the work is stalled or silent. Call after all that may set `is_stale`.
     pub(crate) fn record_work(&mut self, now: Time, work: &RunningWork) {
         self.is_stale |= self.symptoms.record_work(work.stalled_since());
+        if self.is_due(now) {
+            self.symptoms.stall = work.stall().map(Box::new);
+        }
 
         // Looking for silent work takes a lock, so it is not done for every heartbeat.
         if self.is_due(now) || now >= self.reports.alive_at() {
@@ -235,11 +238,17 @@ impl Diagnosis {
         }
     }
 
-    /// Records the last failure of work that keeps failing, and how long a leader must last for the
-    /// failures to count as over. `None` if the work does not keep failing.
-    pub(crate) fn record_failing(&mut self, failing: Option<(WorkFailure, Duration)>) {
-        self.is_stale |= self.symptoms.failing != failing;
-        self.symptoms.failing = failing;
+    fn record_failing(&mut self, mut failing: Option<(FailedRun, Duration)>) {
+        if let Some((run, _)) = &mut failing
+            && self.jobs.has_recovered_from(run)
+        {
+            run.circumstances.cause = Some(ConditionCause::Recovered);
+        }
+
+        if self.symptoms.failing.as_deref() != failing.as_ref() {
+            self.is_stale = true;
+            self.symptoms.failing = failing.map(Box::new);
+        }
     }
 
     pub(crate) fn record_stuck(&mut self, stuck: Option<(Severity, String)>) {
@@ -265,14 +274,18 @@ impl Diagnosis {
         self.is_stale |= self.certificates.record(gauges);
     }
 
+    /// While the work keeps failing, `failing` has its last failure, and how long a leader must last
+    /// for the failures to count as over.
     pub(crate) fn record_jobs(
         &mut self,
         now: Time,
         clock: &Clock,
         node: &Node,
         work: &RunningWork,
+        failing: Option<(FailedRun, Duration)>,
     ) {
         self.is_stale |= self.jobs.update(now, clock, node, work);
+        self.record_failing(failing);
 
         // A new failure is reported before the next scan.
         if self.is_stale && self.symptoms.failing.is_some() {

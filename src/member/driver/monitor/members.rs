@@ -272,6 +272,7 @@ impl MemberMonitor {
             lag,
             disk,
             has_replaced_disk: last.is_some_and(|last| last.admission == Admission::Replaced),
+            can_vote: peers.can_vote(node, name),
             disk_latency: last.and_then(|last| last.disk_latency),
             willingness: node.willingness_of(name),
             works: None,

@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use super::{Admission, Peer, Peers, is_member, members};
+use super::{Admission, Peer, Peers, is_member, members, other_members};
 use crate::member::driver::target::Obstacle;
 use crate::observe::gauges::Gauges;
 use crate::observe::observer::ClockOffset;
@@ -40,6 +40,21 @@ impl Peer {
 }
 
 impl Peers {
+    /// On a leader: whether the follower would grant a vote, by its last reply to a heartbeat.
+    pub(crate) fn can_vote(&self, node: &Node, name: &NodeId) -> Option<bool> {
+        let peer = self.row(name)?;
+        let has_replied = peer.state.as_ref()?.replied_to.is_some();
+        let gauges = peer.gauges.as_ref()?;
+        (node.role() == Role::Leader && has_replied && node.reaches(name))
+            .then(|| gauges.can_vote())
+    }
+
+    /// On a leader: the voters in contact that would grant no vote.
+    pub(crate) fn barred_voters(&self, node: &Node) -> Vec<String> {
+        let barred = other_members(node).filter(|name| self.can_vote(node, name) == Some(false));
+        barred.map(NodeId::to_string).collect()
+    }
+
     /// Returns the follower's streak, if it is unbroken and of the current term.
     pub(crate) fn streak(&self, now: Time, node: &Node, name: &NodeId) -> Option<&Streak> {
         let streak = self.row(name)?.streak.as_ref()?;

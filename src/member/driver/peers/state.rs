@@ -41,7 +41,7 @@ pub(crate) struct LastState {
     pub(crate) status: Option<Arc<str>>,
     pub(crate) health: Arc<MemberHealth>,
     /// The `AppendEntries` that the member replied to last.
-    replied_to: Option<RequestId>,
+    pub(super) replied_to: Option<RequestId>,
     failed_at: Option<Time>,
     restarted_at: Option<Time>,
 }

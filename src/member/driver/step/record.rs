@@ -205,9 +205,8 @@ impl GroupMut<'_> {
         let Monitors { diagnosis, members, .. } = monitors;
         let running_work = &work.link.running_work;
 
-        diagnosis.record_failing(work.lifecycle.failing());
         diagnosis.record_certificates(&io.gauges);
-        diagnosis.record_jobs(now, &io.clock, node, running_work);
+        diagnosis.record_jobs(now, &io.clock, node, running_work, work.lifecycle.failing());
         diagnosis.record_work(now, running_work);
 
         if diagnosis.is_due(now) {
@@ -248,9 +247,16 @@ impl GroupMut<'_> {
 
         if now >= diagnosis.reports.alive_at() {
             let contacts = peers.take_contacts(now, node);
-            let is_custom = io.gauges.has_custom_transport();
+            let barred = peers.barred_voters(node);
             let running_work = &work.link.running_work;
-            let sign = diagnosis.reports.sign_of_life(now, node, contacts, running_work, is_custom);
+            let sign = diagnosis.reports.sign_of_life(
+                now,
+                node,
+                contacts,
+                barred,
+                running_work,
+                &io.gauges,
+            );
             io.observers.push_report(sign);
         }
 

@@ -178,6 +178,10 @@ impl ElectorBuilder {
         let electors: Vec<Elector> = handles.into_iter().zip(names).map(elector).collect();
 
         if let Some(handle) = all_groups.first() {
+            if let Some(journal) = &self.served_journal {
+                handle.gauges.driver_gauges().watch_journal(journal.write_error());
+            }
+
             let admin = AdminHandler::of(&electors, self.served_journal.take());
             #[cfg(feature = "service")]
             let admin = admin.with_metrics(self.metrics_page.take());

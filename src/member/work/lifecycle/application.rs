@@ -16,6 +16,7 @@ use std::time::Duration;
 use crate::member::work::news::ApplicationEvent;
 use crate::member::work::running::{ApplicationFault, CommandSummary, FailedRun, Overrun};
 use crate::net::transport::Unready;
+use crate::observe::codes::ApplicationCode;
 use crate::observe::conditions::ConditionKind;
 use crate::observe::reports::{CommandExited, CommandStarted, HolderKilled, Report};
 use crate::observe::work_state::WorkFailure;
@@ -78,7 +79,7 @@ pub(crate) struct Verdict {
     pub(crate) unready: Option<Unready>,
     pub(crate) fault: Option<ApplicationFault>,
     /// The code for `WorkStatus::application`. Unlike the probe, it ignores a drain.
-    pub(super) state: &'static str,
+    pub(super) state: ApplicationCode,
     awaits_replacement: bool,
 }
 
@@ -255,7 +256,8 @@ impl Application {
         let ran = if command.is_running { now.since(self.started_at) } else { Duration::ZERO };
         command.is_running = false;
         command.exits += 1;
-        command.last_exit = Some(FailedRun { at: now, term, failure: exit.clone() });
+        let circumstances = Box::default();
+        command.last_exit = Some(FailedRun { at: now, term, failure: exit.clone(), circumstances });
         let report = CommandExited { ran: Some(whole_millis(ran)), exit: exit.report() };
 
         let was_killed = self.holder_killed_at.take().is_some_and(|at| now < at + RECONNECT_TIME);
@@ -318,10 +320,10 @@ impl Application {
             matches!(self.health, CommandHealth::Failing { .. } | CommandHealth::Finished)
                 || client_crash.is_some_and(|it| it.is_repeated);
         let state = match unready {
-            _ if is_failing => "failing",
-            None => "ready",
-            Some(Unready::WorkAbsent) => "absent",
-            Some(_) => "exited",
+            _ if is_failing => ApplicationCode::Failing,
+            None => ApplicationCode::Ready,
+            Some(Unready::WorkAbsent) => ApplicationCode::Absent,
+            Some(_) => ApplicationCode::Exited,
         };
 
         let unready = if is_on_standby { None } else { unready };

@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use crate::observe::codes::RequestsCode;
 use crate::observe::status::RequestsStatus;
 use crate::raft::types::{Term, Time, millis};
 
@@ -12,21 +13,6 @@ use crate::raft::types::{Term, Time, millis};
 const CHANGES_MAX: u32 = 6;
 /// A check that keeps its result for this long no longer flaps.
 const QUIET_TIME: Duration = Duration::from_secs(30);
-
-/// [`RequestsStatus::state`](crate::status::RequestsStatus::state) explains each.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[cfg_attr(not(feature = "jobs"), allow(dead_code))]
-pub(crate) enum RequestsCode {
-    Admitted,
-    Starting,
-    SettingUp,
-    CheckFailing,
-    /// Only in reports and the status, where it stands for both results of the check.
-    CheckFlapping,
-    Stopping,
-    Paused,
-    Ended,
-}
 
 /// The states of the job `requests` in the last term in which it ran on this member.
 #[derive(Debug, Clone)]
@@ -50,19 +36,6 @@ pub(crate) struct RequestsGap {
 }
 
 impl RequestsCode {
-    pub(crate) fn code(self) -> &'static str {
-        match self {
-            RequestsCode::Admitted => "admitted",
-            RequestsCode::Starting => "starting",
-            RequestsCode::SettingUp => "setting_up",
-            RequestsCode::CheckFailing => "check_failing",
-            RequestsCode::CheckFlapping => "check_flapping",
-            RequestsCode::Stopping => "stopping",
-            RequestsCode::Paused => "paused",
-            RequestsCode::Ended => "ended",
-        }
-    }
-
     fn is_result_of_check(self) -> bool {
         matches!(self, RequestsCode::Admitted | RequestsCode::CheckFailing)
     }
@@ -116,8 +89,8 @@ impl RequestsLog {
     pub(crate) fn into_status(self, now: Time) -> RequestsStatus {
         RequestsStatus {
             term: self.term.0,
-            state: self.reported(now).0.code().to_owned(),
-            gap_cause: self.gap.cause.code().to_owned(),
+            state: self.reported(now).0.into(),
+            gap_cause: self.gap.cause.into(),
             error: self.gap.error,
             gap_began_ago_ms: millis(now.since(self.gap.from)),
             gap_ended_ago_ms: self.gap.until.map(|at| millis(now.since(at))),

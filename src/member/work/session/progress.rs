@@ -104,7 +104,10 @@ impl Session {
                 let silent_for = self.progress(now).renewed_ago.unwrap_or_default();
                 self.report_silence(now, silent_for, event == WorkEvent::FellSilent);
             }
-            WorkEvent::Blocked(is_blocked) => self.set_blocked(is_blocked),
+            WorkEvent::Blocked(is_blocked) => {
+                self.link.running_work.record_block(is_blocked);
+                self.set_blocked(is_blocked);
+            }
             WorkEvent::MayBlockUntil(until) => self.allow_block_until(until),
             WorkEvent::HangsDeferred => self.defer_hangs(),
             WorkEvent::HangConfirmed => self.hand_over_if_hung(),

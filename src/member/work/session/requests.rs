@@ -1,7 +1,8 @@
 //! Reports whether the leader admits requests, for the log, the status and the observers.
 
-use crate::member::work::running::requests_log::{RequestsCode, RequestsLog};
+use crate::member::work::running::requests_log::RequestsLog;
 use crate::member::work::session::Session;
+use crate::observe::codes::RequestsCode;
 use crate::observe::reports::Requests;
 use crate::raft::types::Time;
 

@@ -14,8 +14,8 @@ use crate::net::transport::TransportError;
 use crate::observe::status::Reader;
 use crate::raft::types::NodeId;
 
-#[cfg(feature = "tls-no-provider")]
-const NO_CERTIFICATE: &str =
+/// Callers of every release tell this refusal from others by its whole text.
+pub(super) const NO_CERTIFICATE: &str =
     "this member requires TLS: present a client certificate signed by its CA";
 const NO_ADMIN: &str = "this member runs with `insecure` and cannot authenticate callers, so it refuses admin commands from every address: use TLS with an operator certificate, or set `local_admin` to accept them from its own host";
 const NOT_LOCAL: &str = "this member accepts admin commands from 127.0.0.1 and ::1 only: run the command on its host, or through a forwarded port";

@@ -67,7 +67,13 @@ pub async fn ask(
         round_trip(address, security, Method::GET, &path, String::new(), limit).await?;
 
     if code != StatusCode::OK {
-        return Err(CallError::Malformed(String::from_utf8_lossy(&answer).into_owned()));
+        let text = String::from_utf8_lossy(&answer).into_owned();
+        let lacks_certificate = text == super::security::NO_CERTIFICATE;
+        return Err(if lacks_certificate {
+            CallError::Tls(text)
+        } else {
+            CallError::Malformed(text)
+        });
     }
     serde_json::from_slice(&answer).map_err(|error| CallError::Malformed(error.to_string()))
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use hustings::status::Status;
+use hustings::status::{Status, WorkCode};
 use tokio::time::Instant;
 
 use super::runs::Run;
@@ -33,14 +33,14 @@ impl Progress {
         let term = status.term;
 
         // Stalled work looks like work that stops, until the member has answered.
-        let is_stalled = status.work.as_ref().is_some_and(|work| work.state == "stalled");
+        let is_stalled = status.work.as_ref().is_some_and(|work| work.state == WorkCode::Stalled);
         let limited_since = (!waits || !is_stalled || awaited.is_empty()).then_some(began);
         Progress { term, status, awaited, began, limited_since, shown_at: None }
     }
 
     /// Records the member's answer that the move waits for a run, in this group or another.
     pub(super) fn record_wait(&mut self) {
-        if self.work_state() != Some("stopping") {
+        if self.work_state() != Some(WorkCode::Stopping) {
             self.limited_since = None;
         }
     }
@@ -49,7 +49,7 @@ impl Progress {
     pub(super) fn update(&mut self, status: Status) -> Vec<String> {
         let now = Instant::now();
         self.status = status;
-        if self.limited_since.is_none() && self.work_state() == Some("stopping") {
+        if self.limited_since.is_none() && self.work_state() == Some(WorkCode::Stopping) {
             // The limit is news, so show it at once.
             self.limited_since = Some(now);
             self.shown_at = None;
@@ -105,17 +105,19 @@ impl Progress {
 
     pub(super) fn is_stopping(&self) -> bool {
         match self.work_state() {
-            Some("stopping") => true,
+            Some(WorkCode::Stopping) => true,
             // A stall does not show whether a handover has begun.
-            Some("stalled") => self.limited_since.is_some(),
+            Some(WorkCode::Stalled) => self.limited_since.is_some(),
             _ => false,
         }
     }
 
     /// The state of the work of the term that is to end.
-    fn work_state(&self) -> Option<&str> {
-        let work = self.status.work.as_ref()?;
-        (self.status.term == self.term).then_some(work.state.as_str())
+    fn work_state(&self) -> Option<WorkCode> {
+        if self.status.term != self.term {
+            return None;
+        }
+        self.status.work.as_ref()?.state.known()
     }
 
     /// Whether `status`, which may be any member's, names the leader of a later term.

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use hustings::status::{JobStatus, Status};
+use hustings::status::{Code, JobOutcome, JobReason, JobStatus, Status};
 
 /// One attempt of a run that the schedule or an operator's order started.
 pub(crate) struct Run {
@@ -11,54 +11,88 @@ pub(crate) struct Run {
     attempt: u32,
 }
 
+/// What a status says about one attempt.
+#[derive(Clone, Copy, PartialEq)]
+enum State {
+    Running,
+    Ended(JobReason),
+}
+
 impl Run {
     pub(crate) fn in_progress(status: &Status) -> Vec<Run> {
         let all = status.jobs.iter().flat_map(last_attempts);
-        all.filter(|(_, outcome)| *outcome == "running").map(|(run, _)| run).collect()
+        all.filter(|(_, state)| *state == State::Running).map(|(run, _)| run).collect()
     }
 
     /// Describes how this attempt has ended according to a later status; `None` while it runs.
     /// `is_at_limit` says that the handover is so near its drain limit that runs are cut off.
     pub(super) fn describe_end(&self, status: &Status, is_at_limit: bool) -> Option<&'static str> {
-        Some(match self.outcome(status) {
-            Some("running") => return None,
-            Some("succeeded") => "has succeeded",
-            Some("failed") => "has failed",
-            Some("timed_out") => "has timed out",
-            Some("cancelled") => "was cancelled",
-            Some("planned_stop") => "was cut off",
-            Some(_) if is_at_limit => "was cut off",
-            Some(_) => "has ended without a recorded success",
-            None => "has ended",
+        let reason = match self.state(status) {
+            Some(State::Running) => return None,
+            Some(State::Ended(reason)) => reason,
+            None => return Some("has ended"),
+        };
+
+        Some(match reason {
+            JobReason::Succeeded => "has succeeded",
+            JobReason::Failed => "has failed",
+            JobReason::TimedOut => "has timed out",
+            JobReason::Cancelled => "was cancelled",
+            JobReason::PlannedStop => "was cut off",
+            _ if is_at_limit => "was cut off",
+            _ => "has ended without a recorded success",
         })
     }
 
-    /// Returns the attempt's outcome or reason, unless the status no longer has its run.
-    fn outcome<'a>(&self, status: &'a Status) -> Option<&'a str> {
+    /// Returns the state of the attempt, unless the status no longer has its run.
+    fn state(&self, status: &Status) -> Option<State> {
         let job = status.jobs.iter().find(|job| job.name == self.job)?;
         let succeeded = job.last_success.as_ref().is_some_and(|success| success.due == self.due);
         let loss = job.lost.iter().find(|loss| loss.due == self.due);
 
         match last_attempts(job).find(|(run, _)| run.due == self.due) {
-            Some((run, "running")) if run.attempt == self.attempt => Some("running"),
+            Some((run, State::Running)) if run.attempt == self.attempt => Some(State::Running),
             // Only the last attempt's outcome is kept.
-            Some((_, "running")) => Some("unknown"),
-            _ if succeeded => Some("succeeded"),
+            Some((_, State::Running)) => Some(State::Ended(JobReason::Unknown)),
+            _ if succeeded => Some(State::Ended(JobReason::Succeeded)),
             // While an ordered retry is open, `lost` still has the loss that it repeats.
-            Some((_, outcome)) if loss.is_none() || job.ordered.is_some() => Some(outcome),
-            _ => loss.map(|loss| loss.reason.as_str()),
+            Some((_, state)) if loss.is_none() || job.ordered.is_some() => Some(state),
+            _ => loss.map(|loss| State::of_reason(&loss.reason)),
         }
     }
 }
 
-/// The last attempts of a job's ordered and scheduled run, each with its reason or outcome. The
-/// ordered run is first, because a retry has the due time of the run that it repeats.
-fn last_attempts(job: &JobStatus) -> impl Iterator<Item = (Run, &str)> {
-    let ordered = job.ordered.iter().map(|run| (Some(&run.due), run.attempt, run.outcome.as_ref()));
-    let scheduled = (job.due.as_ref(), job.attempt, job.reason.as_ref().or(job.outcome.as_ref()));
-    ordered.chain([scheduled]).filter_map(|(due, attempt, outcome)| {
-        Some((Run { job: job.name.clone(), due: due?.clone(), attempt }, outcome?.as_str()))
-    })
+impl State {
+    fn of_reason(reason: &Code<JobReason>) -> State {
+        State::Ended(reason.known().unwrap_or(JobReason::Unknown))
+    }
+
+    fn of_outcome(outcome: &Code<JobOutcome>) -> State {
+        match outcome.known() {
+            Some(JobOutcome::Running) => State::Running,
+            Some(JobOutcome::Succeeded) => State::Ended(JobReason::Succeeded),
+            Some(JobOutcome::Failed) => State::Ended(JobReason::Failed),
+            Some(JobOutcome::TimedOut) => State::Ended(JobReason::TimedOut),
+            _ => State::Ended(JobReason::Unknown),
+        }
+    }
+}
+
+/// The last attempts of a job's ordered and scheduled run. The ordered run is first, because a
+/// retry has the due time of the run that it repeats.
+fn last_attempts(job: &JobStatus) -> impl Iterator<Item = (Run, State)> {
+    let run = |due: &str, attempt| Run { job: job.name.clone(), due: due.to_owned(), attempt };
+
+    let ordered = job.ordered.as_ref().and_then(|ordered| {
+        Some((run(&ordered.due, ordered.attempt), State::of_outcome(ordered.outcome.as_ref()?)))
+    });
+    let state = match &job.reason {
+        Some(reason) => Some(State::of_reason(reason)),
+        None => job.outcome.as_ref().map(State::of_outcome),
+    };
+    let scheduled = job.due.as_ref().map(|due| run(due, job.attempt)).zip(state);
+
+    ordered.into_iter().chain(scheduled)
 }
 
 impl fmt::Display for Run {

@@ -1,10 +1,10 @@
 //! The words for the state of a group's jobs.
 
-use hustings::internal::conditions::LOSSES_MAX;
-use hustings::status::{JobStatus, Status};
+use hustings::internal::conditions::{ConditionKind, LOSSES_MAX, REQUESTS_JOB};
+use hustings::status::{JobStatus, Status, Working};
 use hustings_trace::internal::printable;
 
-use crate::cluster::health::requests;
+use super::requests;
 use crate::cluster::jobs::{self, active};
 use crate::cluster::survey::{Group, has_condition};
 use crate::terminal::text::{grouped, listed};
@@ -20,7 +20,7 @@ pub(super) fn headline(leader: &Status) -> String {
     words += &name_or_count(leader, "gave up", |job| job.gave_up.is_some());
     words += &name_or_count(leader, "paused", |job| job.paused.is_some());
 
-    if has_condition(leader, "job_clock") {
+    if has_condition(leader, ConditionKind::JobClock) {
         words += "; a job ran for a future time";
     }
     words
@@ -38,10 +38,11 @@ fn name_or_count(leader: &Status, state: &str, is_in_state: fn(&JobStatus) -> bo
 /// Whether the work runs, but only to retry its jobs, as in an outage of their database. A
 /// continuous job that runs again may have recovered.
 fn all_jobs_failed(leader: &Status) -> bool {
-    let has_failed = |job: &JobStatus| {
-        job.failures > 0 && (job.next_due.is_some() || job.outcome.as_deref() != Some("running"))
-    };
-    leader.working == "yes" && active(leader).next().is_some() && active(leader).all(has_failed)
+    let has_failed =
+        |job: &JobStatus| job.failures > 0 && (job.next_due.is_some() || !jobs::is_running(job));
+    leader.working == Working::Yes
+        && active(leader).next().is_some()
+        && active(leader).all(has_failed)
 }
 
 /// Describes the job's pause and its ordered run.
@@ -57,7 +58,7 @@ pub(crate) fn orders(job: &JobStatus) -> Vec<String> {
 pub(crate) fn errors(group: &Group) -> Vec<String> {
     // A failing check is no failed attempt, and has a problem of its own.
     let has_check_error = requests::is_check_failing(group);
-    let jobs = jobs::of(group).iter().filter(|job| !(has_check_error && job.name == requests::JOB));
+    let jobs = jobs::of(group).iter().filter(|job| !(has_check_error && job.name == REQUESTS_JOB));
     let failed = jobs.filter_map(|job| Some((job.error.as_ref()?, job)));
     let line = |(error, jobs): (&String, Vec<&JobStatus>)| {
         printable(&format!("{}: {error}", count_attempts(&jobs))).into_owned()
@@ -90,23 +91,18 @@ fn count_attempts(jobs: &[&JobStatus]) -> String {
 
 /// Returns the attempts that a planned stop or an operator has ended, which are no `failures`.
 fn cut_off_attempts(job: &JobStatus) -> u32 {
-    let ended = job.attempt.saturating_sub(u32::from(job.outcome.as_deref() == Some("running")));
+    let ended = job.attempt.saturating_sub(u32::from(jobs::is_running(job)));
     let of_last_run = if job.due.is_some() { ended.saturating_sub(job.failures) } else { 0 };
 
     // Without a failure, the error is that of such an attempt.
     of_last_run.max(u32::from(job.failures == 0))
 }
 
-/// Whether the last failure of the member's work is one of the [`errors`].
+/// Whether the last failure of the member's work is that of a job with one of the [`errors`].
 pub(crate) fn explains_last_failure(group: &Group, status: &Status) -> bool {
-    // Withheld texts are all alike.
-    if status.texts_withheld {
-        return false;
-    }
-
     let failure = status.work.as_ref().and_then(|work| work.last_failure.as_ref());
-    let mut errors = jobs::of(group).iter().filter_map(|job| job.error.as_deref());
-    failure.is_some_and(|failure| errors.any(|error| failure.message.ends_with(error)))
+    let Some(name) = failure.and_then(|failure| failure.job.as_ref()) else { return false };
+    jobs::of(group).iter().any(|job| job.name == *name && job.error.is_some())
 }
 
 /// `lost 12 runs of billing and export`, if any job has lost a run.

@@ -2,7 +2,7 @@
 
 use hustings::NodeId;
 
-use crate::cluster::health::partial::{Contact, contact, sources};
+use crate::cluster::health::contact::{Contact, contact, sources};
 use crate::cluster::survey::{Group, PartialView};
 
 /// Describes a member that did not reply. Without ages, so that `watch` prints only real changes.

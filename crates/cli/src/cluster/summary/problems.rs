@@ -2,113 +2,132 @@
 
 use std::collections::BTreeSet;
 
-use hustings::NodeId;
+use hustings::internal::conditions::Area;
+use hustings::observer::ConditionKind::{
+    JobFailing, JobGaveUp, JobMissed, JobRetrying, WorkFailing,
+};
+use hustings_trace::internal::judge::{Entry, Problem, ProblemKind, describe_rating};
 
 use super::{jobs, rounded};
-use crate::cluster::health::{Health, Problem, describe_rating};
+use crate::cluster::health::Health;
 use crate::cluster::survey::{Group, format_age};
 use crate::terminal::text::{grouped, listed};
 
-const FAILING: [&str; 3] = ["work_failing", "job_failing", "job_retrying"];
-const LOSING: [&str; 2] = ["job_gave_up", "job_missed"];
+/// An entry quotes this many distinct messages, and counts the rest.
+const MESSAGES_MAX: usize = 3;
 
-/// Returns the entries, the worst first. Problems with the same code or remedy share one.
+/// Returns the entries, the worst first. Problems with the same remedy share one.
 pub(crate) fn entries(group: &Group, health: &Health) -> Vec<String> {
-    let mut problems = health.problems.clone();
-    restate_failing_jobs(group, &mut problems);
-
-    let mut entries: Vec<Vec<&Problem>> = Vec::new();
-    for (_, alike) in grouped(problems.iter().enumerate().map(|(at, it)| (&it.code, at))) {
-        let alike = Vec::from_iter(alike.into_iter().map(|at| &problems[at]));
-        let has_remedy = |it: &&Problem| it.remedy.is_some() && it.remedy == alike[0].remedy;
-        match entries.iter_mut().find(|entry| entry.iter().any(has_remedy)) {
-            Some(entry) => entry.extend(alike),
-            None => entries.push(alike),
-        }
-    }
-    entries.iter().map(|entry| describe(entry, group.is_single())).collect()
+    let entries = health.judgement.entries();
+    entries.iter().map(|entry| describe(group, health, entry)).collect()
 }
 
-/// Failing jobs raise up to five conditions, whose messages lack the error or repeat it. Gives them
-/// the texts of the job table: its errors, and its lost runs.
-fn restate_failing_jobs(group: &Group, problems: &mut Vec<Problem>) {
-    let table = crate::cluster::jobs::of(group);
-    let errors = jobs::errors(group);
-    let first = problems.iter().position(|it| FAILING.contains(&&*it.code));
-    let Some(first) = first.filter(|_| !errors.is_empty()) else { return };
-
-    let failing = table.iter().filter(|job| job.error.is_some()).map(|job| job.name.clone());
-    let failing = Vec::from_iter(failing);
-
-    for problem in &mut *problems {
-        if FAILING.contains(&&*problem.code) {
-            if adds_nothing(group, problem, &failing) {
-                problem.text.clear();
-            }
-        } else if let Some(lost) = jobs::lost(table).filter(|_| LOSING.contains(&&*problem.code)) {
-            (problem.node, problem.text) = (None, lost);
-        }
-    }
-
-    let model = Problem { node: None, ..problems[first].clone() };
-    problems.splice(first..first, errors.into_iter().map(|text| Problem { text, ..model.clone() }));
+/// Whether an entry has the errors of the job table, in place of the conditions' messages.
+pub(crate) fn has_job_errors(health: &Health) -> bool {
+    health.judgement.problems.iter().any(is_of_failures)
 }
 
-/// Whether a condition's message has only the error of a job, or only names of `failing` jobs.
-fn adds_nothing(group: &Group, problem: &Problem, failing: &[String]) -> bool {
-    let Some(status) = problem.node.as_ref().and_then(|it| group.statuses.get(it)) else {
-        return false;
-    };
-    if problem.code == "work_failing" {
-        return jobs::explains_last_failure(group, status);
-    }
-
-    let conditions = status.conditions.iter().filter(|it| it.kind == problem.code);
-    let named = Vec::from_iter(conditions.flat_map(|it| &it.jobs));
-    !named.is_empty() && named.iter().all(|job| failing.contains(job))
+/// Whether an entry counts the lost runs of the job table.
+pub(crate) fn has_lost_runs(health: &Health) -> bool {
+    health.judgement.problems.iter().any(is_of_losses)
 }
 
-/// Returns a heading, each distinct text, and each distinct remedy.
-fn describe(entry: &[&Problem], is_single: bool) -> String {
-    let rating = |it: &Problem| describe_rating(it.severity, it.blocks_rollout && !is_single);
-    let codes = grouped(entry.iter().map(|it| (rating(it), it.code.as_str())));
-    let codes = codes.iter().map(|(rating, codes)| match rating.as_str() {
-        "" => codes.join(", "),
-        rating => format!("{} ({rating})", codes.join(", ")),
-    });
-    let mut text = Vec::from_iter(codes).join(", ");
+fn is_of_failures(problem: &Problem) -> bool {
+    matches!(problem.condition(), Some(WorkFailing | JobFailing | JobRetrying))
+}
 
-    let members = entry.iter().filter_map(|it| it.node.as_ref().map(NodeId::as_str));
-    let members = Vec::from_iter(BTreeSet::from_iter(members));
-    if !members.is_empty() {
-        text += &format!(" on {}", listed(&members));
-    }
-    if let Some(ms) = entry.iter().filter_map(|it| it.for_ms).max() {
-        text += &format!(", for {}", format_age(ms));
-    }
+fn is_of_losses(problem: &Problem) -> bool {
+    matches!(problem.condition(), Some(JobGaveUp | JobMissed))
+}
 
-    let told = entry.iter().filter(|it| !it.text.is_empty());
-    let messages = grouped(told.map(|it| (message(it), it.node.as_ref().map(NodeId::as_str))));
-    for (message, nodes) in &messages {
-        let nodes = Vec::from_iter(nodes.iter().copied().flatten());
-        let is_named = matches!(nodes[..], [node] if message.starts_with(&format!("{node} ")));
-        text += &if members.is_empty() && messages.len() == 1 {
-            format!(": {message}")
-        } else if nodes.is_empty() || nodes.len() == members.len() || is_named {
-            format!("\n  {message}")
-        } else {
-            format!("\n  {}: {message}", listed(&nodes))
-        };
+/// Returns a heading, each distinct message, and the remedy.
+pub(crate) fn describe(group: &Group, health: &Health, entry: &Entry<'_>) -> String {
+    let members = BTreeSet::from_iter(entry.problems.iter().filter_map(|it| it.node.as_deref()));
+    let mut text = heading(entry, &members, group.is_single());
+
+    let mut messages = messages(group, health, entry, members.len());
+    if messages.len() > MESSAGES_MAX + 1 {
+        let rest = messages.split_off(MESSAGES_MAX).len();
+        messages.push(format!("{rest} more messages are in --json"));
+    }
+    match &messages[..] {
+        [only] if members.is_empty() => text += &format!(": {only}"),
+        all => text.extend(all.iter().map(|message| format!("\n  {message}"))),
     }
 
-    for (remedy, _) in grouped(entry.iter().filter_map(|it| Some((it.remedy.as_ref()?, ())))) {
-        text += &format!("\n  Do: {remedy}");
+    if let Some(remedy) = entry.remedy {
+        text += &format!("\n  Do: {}", health.filled_in(remedy));
     }
     text
 }
 
-/// Rounds the durations in a problem's text, unless it quotes the application.
+/// `no_quorum, unreachable (page, blocks a rollout) on a, b and c, for 12s`
+fn heading(entry: &Entry<'_>, members: &BTreeSet<&str>, is_single: bool) -> String {
+    let rated = entry.problems.iter().map(|problem| {
+        (
+            describe_rating(problem.severity, problem.blocks_rollout && !is_single),
+            problem.kind.code(),
+        )
+    });
+    let codes = grouped(rated).into_iter().map(|(rating, codes)| match rating.is_empty() {
+        true => codes.join(", "),
+        false => format!("{} ({rating})", codes.join(", ")),
+    });
+
+    let mut text = Vec::from_iter(codes).join(", ");
+    if !members.is_empty() {
+        text += &format!(" on {}", listed(&Vec::from_iter(members)));
+    }
+    if let Some(lasted) = entry.problems.iter().filter_map(|it| it.lasted).max() {
+        text += &format!(", for {}", format_age(lasted.as_millis().try_into().unwrap_or(u64::MAX)));
+    }
+    text
+}
+
+/// The messages of failing jobs lack the error or repeat it. So the job table's errors and lost runs
+/// take their place, in the first entry that has such a problem.
+fn messages(group: &Group, health: &Health, entry: &Entry<'_>, members: usize) -> Vec<String> {
+    let errors = jobs::errors(group);
+    let lost = jobs::lost(crate::cluster::jobs::of(group));
+
+    let mut own = entry.described();
+    own.retain(|problem| {
+        let names_jobs = problem.report.as_ref().is_some_and(|report| !report.jobs.is_empty());
+        let is_restated = (is_of_failures(problem) && names_jobs && !errors.is_empty())
+            || (is_of_losses(problem) && lost.is_some());
+        !is_restated
+    });
+
+    let mut lines = Vec::new();
+    if has_first(health, entry, is_of_failures) {
+        lines.extend(errors);
+    }
+    for (message, nodes) in grouped(own.iter().map(|it| (message(it), it.node.as_deref()))) {
+        let nodes = Vec::from_iter(nodes.into_iter().flatten());
+        let names_itself = own.iter().any(|it| {
+            it.kind == ProblemKind::Unreachable && it.node.as_deref() == nodes.first().copied()
+        });
+        lines.push(match nodes.is_empty() || nodes.len() == members || names_itself {
+            true => message,
+            false => format!("{}: {message}", listed(&nodes)),
+        });
+    }
+    if has_first(health, entry, is_of_losses) {
+        lines.extend(lost);
+    }
+    lines
+}
+
+/// Whether the entry has the group's first problem of that sort.
+fn has_first(health: &Health, entry: &Entry<'_>, is_of_sort: fn(&Problem) -> bool) -> bool {
+    let first = health.judgement.problems.iter().find(|problem| is_of_sort(problem));
+    first.is_some_and(|first| entry.problems.contains(&first))
+}
+
+/// Rounds the durations in a problem's text, unless it may quote the application.
 fn message(problem: &Problem) -> String {
-    let is_quote = FAILING.contains(&&*problem.code) || problem.code == "command_failing";
-    if is_quote { problem.text.clone() } else { rounded(&problem.text) }
+    match problem.area() {
+        Area::Cluster => rounded(&problem.text),
+        Area::Work | Area::Jobs => problem.text.clone(),
+    }
 }

@@ -1,30 +1,33 @@
 //! The words for the state of a group's work.
 
-use hustings::status::{FailureStatus, Status};
+use hustings::observer::{ConditionKind, Severity};
+use hustings::status::{FailureStatus, Status, WorkCode, Working};
 
-use crate::cluster::health::requests;
+use super::requests;
 use crate::cluster::survey::{Group, has_condition};
 
 /// The words for work that has started, by the condition that says it does not advance.
-const STANDSTILLS: [(&str, &str); 6] = [
-    ("work_stuck", "work is stuck"),
-    ("work_stalled", "work is stalled"),
-    ("work_silent", "work is silent"),
-    ("commit_stalled", "work cannot commit"),
-    ("job_table", "scheduled jobs cannot start"),
-    ("job_overdue", "a job is overdue"),
+const STANDSTILLS: [(ConditionKind, &str); 6] = [
+    (ConditionKind::WorkStuck, "work is stuck"),
+    (ConditionKind::WorkStalled, "work is stalled"),
+    (ConditionKind::WorkSilent, "work is silent"),
+    (ConditionKind::CommitStalled, "work cannot commit"),
+    (ConditionKind::JobTable, "scheduled jobs cannot start"),
+    (ConditionKind::JobOverdue, "a job is overdue"),
 ];
 
 /// Describes the work for the headline, from the leader's own status.
 pub(super) fn headline(group: &Group, leader: &Status) -> String {
-    let state = leader.work.as_ref().map(|work| work.state.as_str());
-    let now = match (leader.working.as_str(), state) {
-        ("yes", Some("stopping")) if requests::refusal(leader).is_none() => "work is stopping",
-        ("yes", _) => started(leader),
-        ("stalled", _) => "work is stalled",
-        (_, Some("finished")) => "no work is running: it has finished",
-        (_, Some("failed")) => "no work is running: it has failed",
-        (_, Some("killed")) => "no work is running: it was killed",
+    let state = leader.work.as_ref().and_then(|work| work.state.known());
+    let now = match (leader.working.known(), state) {
+        (Some(Working::Yes), Some(WorkCode::Stopping)) if requests::refusal(leader).is_none() => {
+            "work is stopping"
+        }
+        (Some(Working::Yes), _) => started(leader),
+        (Some(Working::Stalled), _) => "work is stalled",
+        (_, Some(WorkCode::Finished)) => "no work is running: it has finished",
+        (_, Some(WorkCode::Failed)) => "no work is running: it has failed",
+        (_, Some(WorkCode::Killed)) => "no work is running: it was killed",
         _ => "no work is running",
     };
     let failing = failing_members(group);
@@ -41,18 +44,19 @@ pub(crate) fn started(status: &Status) -> &'static str {
     }
 
     // The code may be healthy, such as a long computation that blocks the runtime.
-    let mut stuck = status.conditions.iter().filter(|it| it.kind == "work_stuck");
-    if stuck.any(|it| it.severity.as_deref() == Some("ticket")) {
+    let mut stuck = status.conditions.iter().filter(|it| it.kind == ConditionKind::WorkStuck);
+    if stuck.any(|it| it.rating().0 == Severity::Ticket) {
         return "work is running, but some code does not respond";
     }
 
-    let standstill = STANDSTILLS.iter().find(|(kind, _)| has_condition(status, kind));
+    let standstill = STANDSTILLS.iter().find(|(kind, _)| has_condition(status, *kind));
     standstill.map_or("work is running", |(_, words)| words)
 }
 
 /// Returns the members that report repeated failures.
 pub(crate) fn failing_members(group: &Group) -> Vec<&str> {
-    let failing = group.statuses.values().filter(|status| has_condition(status, "work_failing"));
+    let failing =
+        group.statuses.values().filter(|status| has_condition(status, ConditionKind::WorkFailing));
     failing.map(|status| status.node.as_str()).collect()
 }
 

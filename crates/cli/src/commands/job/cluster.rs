@@ -8,10 +8,11 @@ use std::io;
 use std::time::Duration;
 
 use hustings::internal::Order;
+use hustings::internal::codes::OrderCode;
 use hustings::internal::grpc::Security;
 use hustings::internal::grpc::status;
 use hustings::internal::grpc::status::OrderError;
-use hustings::status::{JobOrder, JobOrderStatus, OrderedRunStatus, Status};
+use hustings::status::{Code, JobOrder, JobOrderStatus, OrderedRunStatus, Status};
 use serde::Deserialize;
 use tokio::time::{Instant, sleep};
 
@@ -52,10 +53,10 @@ enum SendError {
     Unconfirmed(String),
 }
 
-/// The body of a member's refusal. `error` is a code of `JobOrderError`.
+/// The body of a member's refusal.
 #[derive(Deserialize)]
 struct Refusal {
-    error: String,
+    error: Code<OrderCode>,
     message: String,
 }
 
@@ -200,10 +201,10 @@ impl<'a> Cluster<'a> {
     async fn classify_refusal(&self, address: &str, body: &str) -> SendError {
         if let Ok(Refusal { error, message }) = serde_json::from_str(body) {
             let reason = format!("{address}: {message}");
-            return match error.as_str() {
-                "refused" => SendError::Refused(message),
-                "not_leader" | "stopped" => SendError::NoLeader(reason),
-                "unconfirmed" => SendError::Unconfirmed(reason),
+            return match error.known() {
+                Some(OrderCode::Refused) => SendError::Refused(message),
+                Some(OrderCode::NotLeader | OrderCode::Stopped) => SendError::NoLeader(reason),
+                Some(OrderCode::Unconfirmed) => SendError::Unconfirmed(reason),
                 _ => SendError::NotAccepted(reason),
             };
         }

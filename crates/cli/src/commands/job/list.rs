@@ -2,14 +2,19 @@
 
 use std::io::{self, Write};
 
-use hustings::status::{JobLossStatus, JobOrderStatus, JobStatus, Status};
+use hustings::internal::conditions::{Area, ConditionKind};
+use hustings::status::{JobLossStatus, JobOrderStatus, JobOutcome, JobStatus, Status, WaitCode};
+use hustings_trace::internal::judge::Problem;
 use serde_json::json;
 
 use super::cluster::{Cluster, ordered_run};
 use super::{Failure, warn};
 use crate::cluster::admin::Target;
+use crate::cluster::health::Health;
+use crate::cluster::summary::problems;
 use crate::cluster::survey::{Group, format_age};
 use crate::terminal::table::narrow_table;
+use crate::terminal::text::fitted;
 use crate::verdict::Verdict;
 
 const JOBS: &[&str] = &[
@@ -47,12 +52,38 @@ pub(super) async fn run(
     } else if jobs.is_empty() {
         writeln!(out, "group {} has no jobs", status.group)?;
     } else {
+        let health = Health::of(&group);
         let losses = jobs.iter().flat_map(|job| job.lost.iter().map(|loss| loss_row(job, loss)));
-        section("Jobs", JOBS, jobs.iter().copied().map(job_row), out)?;
+        section("Jobs", JOBS, jobs.iter().map(|job| job_row(job, &health)), out)?;
         section("\nLost runs (up to ten rows for each job)", LOSSES, losses, out)?;
+
+        // Finished orders would push the jobs and their problem off the screen.
+        let problems = problems_of_jobs(&group, &health, name);
+        let shows_finished = problems.is_empty() || name.is_some();
+        let orders = orders.filter(|order| shows_finished || is_open(order));
         section("\nOrders", ORDERS, orders.map(order_row), out)?;
+
+        if !problems.is_empty() {
+            writeln!(out, "\n{}", fitted(&problems.join("\n")))?;
+        }
     }
     Ok(Verdict::Success)
+}
+
+/// Describes the problems that keep jobs from running, as `hustings status` does. With a `name`,
+/// it leaves out those of other jobs.
+fn problems_of_jobs(group: &Group, health: &Health, name: Option<&str>) -> Vec<String> {
+    let mut entries = health.judgement.entries();
+    entries.retain(|entry| entry.problems.iter().any(|it| affects_jobs(health, it, name)));
+    entries.iter().map(|entry| problems::describe(group, health, entry)).collect()
+}
+
+fn affects_jobs(health: &Health, problem: &Problem, name: Option<&str>) -> bool {
+    let jobs = problem.report.as_ref().map_or(&[][..], |report| &report.jobs);
+    if let (Some(name), [_, ..]) = (name, jobs) {
+        return jobs.iter().any(|job| *job == name);
+    }
+    problem.area() != Area::Cluster || (health.state.leader.is_none() && problem.severity.is_some())
 }
 
 /// Returns the job with this name, or all jobs. Warns if the status may be outdated.
@@ -99,7 +130,7 @@ fn section(
     narrow_table(&rows, out)
 }
 
-fn job_row(job: &JobStatus) -> Vec<String> {
+fn job_row(job: &JobStatus, health: &Health) -> Vec<String> {
     let success = job.last_success.as_ref();
     let will_start = job.declared && job.paused.is_none();
     vec![
@@ -111,12 +142,18 @@ fn job_row(job: &JobStatus) -> Vec<String> {
         job.missed.to_string(),
         or_dash(success.map(|success| success.due.as_str())),
         or_dash(success.and_then(|success| success.ran_ms).map(format_age).as_deref()),
-        state(job),
+        state(job, health),
     ]
 }
 
-fn state(job: &JobStatus) -> String {
+fn state(job: &JobStatus, health: &Health) -> String {
     let mut parts = Vec::new();
+    let mut reports = health.judgement.problems.iter().filter_map(|it| it.report.as_ref());
+    if reports
+        .any(|it| it.kind == ConditionKind::JobOverdue && it.jobs.iter().any(|it| **it == job.name))
+    {
+        parts.push("overdue".to_owned());
+    }
     if !job.declared {
         parts.push("not declared".to_owned());
     }
@@ -138,10 +175,10 @@ fn state(job: &JobStatus) -> String {
 
 /// Leaves out the end of a wait that the row shows already.
 fn wait(job: &JobStatus) -> Option<String> {
-    let code = job.waits_for.as_deref()?;
+    let code = job.waits_for.as_ref()?;
     let text = format!("waits for: {}", code.replace('_', " "));
     Some(match &job.waits_until {
-        Some(until) if code != "due_time" && job.retry_at.is_none() => {
+        Some(until) if *code != WaitCode::DueTime && job.retry_at.is_none() => {
             format!("{text}, until {until}")
         }
         _ => text,
@@ -150,9 +187,9 @@ fn wait(job: &JobStatus) -> Option<String> {
 
 /// Describes the job's last attempt. `None` if its run succeeded, even by an operator's retry.
 fn last_attempt(job: &JobStatus) -> Option<String> {
-    let mut text = job.reason.clone().or_else(|| job.outcome.clone())?;
+    let mut text = job.reason.as_deref().or(job.outcome.as_deref())?.to_owned();
     let repeated = job.last_success.as_ref().is_some_and(|it| Some(&it.due) == job.due.as_ref());
-    if text == "succeeded" || repeated {
+    if job.outcome == Some(JobOutcome::Succeeded.into()) || repeated {
         return None;
     }
 
@@ -183,13 +220,18 @@ fn loss_row(job: &JobStatus, loss: &JobLossStatus) -> Vec<String> {
         count => format!("{} to {} ({count})", loss.first, loss.due),
     };
     let caveat = if loss.uncertain { ", may have done its work" } else { "" };
-    vec![job.name.clone(), due, loss.reason.clone() + caveat, or_dash(loss.error.as_deref())]
+    vec![job.name.clone(), due, format!("{}{caveat}", loss.reason), or_dash(loss.error.as_deref())]
+}
+
+/// Whether the run that the order starts or cancels has yet to end.
+fn is_open(order: &JobOrderStatus) -> bool {
+    order.due.is_some() && order.result.is_none()
 }
 
 fn order_row(order: &JobOrderStatus) -> Vec<String> {
     let JobOrderStatus { job, action, id, by, at, due, result, .. } = order.clone();
     let result = result.as_deref().or(due.is_some().then_some("open"));
-    vec![job, action, or_dash(due.as_deref()), or_dash(result), id, by, at]
+    vec![job, action.to_string(), or_dash(due.as_deref()), or_dash(result), id, by, at]
 }
 
 fn or_dash(text: Option<&str>) -> String {

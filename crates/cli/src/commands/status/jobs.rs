@@ -38,7 +38,7 @@ fn row(job: &JobStatus, now: Moment) -> Vec<String> {
     let last_run = match &job.running_since {
         Some(since) => Some(format!("running {}", relative(since, now).trim_end_matches(" ago"))),
         None if job.gave_up.is_some() && job.gave_up == job.due => Some("gave up".to_owned()),
-        None => job.outcome.clone(),
+        None => job.outcome.as_ref().map(ToString::to_string),
     };
     let next_due = match &job.next_due {
         _ if !job.declared => Some("not declared".to_owned()),

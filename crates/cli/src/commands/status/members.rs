@@ -3,7 +3,7 @@
 use hustings::NodeId;
 use serde_json::{Value, json};
 
-use crate::cluster::health::partial::{Contact, contact, member_view};
+use crate::cluster::health::contact::{Contact, contact, member_view};
 use crate::cluster::note::note;
 use crate::cluster::summary::partial::state;
 use crate::cluster::survey::{Group, own_disk};

@@ -1,26 +1,28 @@
 //! The notes of `hustings status`: facts that leave the verdict as it is.
 
+use hustings::observer::ConditionKind;
 use hustings::status::{FailureStatus, Status};
 use hustings_trace::internal::advice::Command;
 use hustings_trace::internal::explain::Moment;
 use hustings_trace::internal::printable;
 
 use super::jobs::relative;
-use crate::cluster::health::filled_in;
+use crate::cluster::health::Health;
 use crate::cluster::jobs::losses;
-use crate::cluster::summary::jobs;
+use crate::cluster::summary::{jobs, problems};
 use crate::cluster::survey::{Group, format_age};
 use crate::terminal::text::{grouped, listed};
 
-/// Lists the orders about jobs, and their errors and lost runs unless one of `entries` has them.
-pub(super) fn of_jobs(group: &Group, entries: &[String], now: Moment) -> Vec<String> {
+/// Lists the orders about jobs, and their errors and lost runs unless a problem has them.
+pub(super) fn of_jobs(group: &Group, health: &Health, now: Moment) -> Vec<String> {
     let table = crate::cluster::jobs::of(group);
-    let is_new = |line: &String| !entries.iter().any(|entry| entry.contains(line));
-    let mut lines = Vec::from_iter(jobs::errors(group).into_iter().filter(is_new));
+    let mut lines = if problems::has_job_errors(health) { Vec::new() } else { jobs::errors(group) };
 
     let last = table.iter().flat_map(losses).map(|loss| &loss.due).max();
-    if let Some((lost, last)) = jobs::lost(table).filter(is_new).zip(last) {
-        let list = filled_in(group, &Command::on_group("job list").into());
+    if let Some((lost, last)) = jobs::lost(table).zip(last)
+        && !problems::has_lost_runs(health)
+    {
+        let list = health.filled_in(&Command::on_group("job list").into());
         lines.push(format!("{lost}, the last due {}: see {list}", relative(last, now)));
     }
 
@@ -31,12 +33,19 @@ pub(super) fn of_jobs(group: &Group, entries: &[String], now: Moment) -> Vec<Str
 }
 
 /// Lists past failures, exits, kills and dropped log lines. None is a fault.
-pub(super) fn of_work(group: &Group) -> Vec<String> {
+pub(super) fn of_work(group: &Group, health: &Health) -> Vec<String> {
+    // A condition about repeated failures has said the same.
     let mut lines = failures(group, "the work failed", |status| {
-        let work = status.work.as_ref().filter(|_| !jobs::explains_last_failure(group, status))?;
+        if jobs::explains_last_failure(group, status) || has(health, ConditionKind::WorkFailing) {
+            return None;
+        }
+        let work = status.work.as_ref()?;
         Some((work.failures, work.last_failure.as_ref()?))
     });
     lines.extend(failures(group, "the command exited", |status| {
+        if has(health, ConditionKind::CommandFailing) {
+            return None;
+        }
         let command = status.work.as_ref()?.command.as_ref()?;
         Some((command.exits, command.last_exit.as_ref()?))
     }));
@@ -54,6 +63,10 @@ pub(super) fn of_work(group: &Group) -> Vec<String> {
         }
     }
     lines
+}
+
+fn has(health: &Health, kind: ConditionKind) -> bool {
+    health.judgement.problems.iter().any(|problem| problem.condition() == Some(kind))
 }
 
 /// Returns a line for each distinct message. `of` returns a member's count and its last failure.

@@ -1,23 +1,22 @@
 //! The lines of `hustings status` about the voters and their links.
 
+use hustings::status::WorkCode;
+use hustings_trace::internal::judge::{Seat, Voters};
 use hustings_trace::internal::printable;
 
-use crate::cluster::health::partial::Contact;
-use crate::cluster::health::voters::{
-    contact, counts_for_quorum, lacks_successor, link_error, spare, voters,
-};
+use crate::cluster::health::Health;
 use crate::cluster::survey::Group;
 use crate::terminal::text::{grouped, listed};
 
 /// Returns `Voters: 3, needed 2, spare 1`, a sentence if no voter or no worker is spare, and the broken links.
-pub(super) fn describe(group: &Group) -> Vec<String> {
-    let voters = voters(group);
-    if voters.is_empty() {
+pub(super) fn describe(group: &Group, health: &Health) -> Vec<String> {
+    // A member whose driver does not answer lists no members.
+    if group.statuses.values().all(|status| status.members.is_empty()) {
         return Vec::new();
     }
 
-    let running = Vec::from_iter(voters.iter().copied().filter(|it| counts_for_quorum(group, it)));
-    if voters.len() == 1 && running.len() == 1 {
+    let voters = &health.judgement.voters;
+    if (voters.count, voters.able) == (1, 1) {
         let sentence = "The work stops if this voter stops. It takes three to outlast that.";
         return vec![format!("Voters: 1. {sentence}")];
     }
@@ -25,46 +24,47 @@ pub(super) fn describe(group: &Group) -> Vec<String> {
         return vec!["Voters: 1. This voter cannot vote now.".to_owned()];
     }
 
-    let needed = voters.len() / 2 + 1;
-    let lacks_successor = lacks_successor(group);
-    let spare = if lacks_successor { 0 } else { spare(group, &running, needed) };
-    let mut counts = format!("Voters: {}, needed {needed}", voters.len());
-    if group.leader().is_some() {
+    let mut counts = format!("Voters: {}, needed {}", voters.count, voters.needed);
+    if let Some(spare) = voters.spare {
         counts += &format!(", spare {spare}");
     }
+    let sentences = no_standby(group).into_iter().chain(shortage(voters));
+    [counts].into_iter().chain(sentences).chain(broken_links(group, health)).collect()
+}
 
-    let unknown = voters.iter().filter(|node| contact(group, node) == Contact::Unknown);
-    let unknown = listed(&Vec::from_iter(unknown.map(|node| node.as_str())));
-    let sentence = if !unknown.is_empty() {
-        Some(format!("The count leaves out {unknown}, whose state is not known from here."))
-    } else if running.len() < needed {
-        Some("Too few voters answer and can vote to elect a leader.".to_owned())
-    } else if spare > 0 || group.leader().is_none() {
-        None
-    } else if lacks_successor {
-        let text =
-            "No voter is spare: if the leader stops, no successor is connected to a majority.";
-        Some(text.to_owned())
-    } else if voters.len() < 3 {
-        let text =
-            "No voter is spare: the work stops if one stops. It takes three to outlast that.";
-        Some(text.to_owned())
-    } else {
-        Some("No voter is spare: the work stops if one more stops.".to_owned())
+fn shortage(voters: &Voters) -> Option<String> {
+    if !voters.unknown.is_empty() {
+        let unknown = listed(&voters.unknown);
+        return Some(format!(
+            "The count leaves out {unknown}, whose state is not known from here."
+        ));
+    }
+    if voters.able < voters.needed {
+        return Some("Too few voters answer and can vote to elect a leader.".to_owned());
+    }
+
+    let consequence = match voters.spare? {
+        1.. => return None,
+        _ if voters.lacks_successor => {
+            "if the leader stops, no successor is connected to a majority"
+        }
+        _ if voters.count < 3 => "the work stops if one stops. It takes three to outlast that",
+        _ => "the work stops if one more stops",
     };
-    let sentences = no_standby(group).into_iter().chain(sentence);
-    [counts].into_iter().chain(sentences).chain(broken_links(group)).collect()
+    Some(format!("No voter is spare: {consequence}."))
 }
 
 /// Lists the lost connections between voters that both run, in one line for each error.
-fn broken_links(group: &Group) -> Vec<String> {
-    let mut running = voters(group);
-    running.retain(|node| contact(group, node) == Contact::Recent);
+fn broken_links(group: &Group, health: &Health) -> Vec<String> {
+    let mut broken = Vec::new();
+    for status in group.statuses.values().filter(|it| is_running_voter(health, it.node.as_str())) {
+        for peer in status.members.iter().filter(|it| is_running_voter(health, it.node.as_str())) {
+            if let Some(error) = &peer.connection_error {
+                broken.push((printable(error), format!("from {} to {}", status.node, peer.node)));
+            }
+        }
+    }
 
-    let links = running.iter().flat_map(|from| running.iter().map(move |to| (from, to)));
-    let broken = links.filter_map(|(from, to)| {
-        Some((printable(link_error(group, from, to)?), format!("from {from} to {to}")))
-    });
     let line = |(error, links): (_, Vec<String>)| {
         let noun = if links.len() == 1 { "link" } else { "links" };
         format!("Broken {noun} {}: {error}", listed(&links))
@@ -72,13 +72,17 @@ fn broken_links(group: &Group) -> Vec<String> {
     grouped(broken).into_iter().map(line).collect()
 }
 
+fn is_running_voter(health: &Health, node: &str) -> bool {
+    health.runs(node) && health.state.members[node].seat == Seat::Voter
+}
+
 /// Returns a warning if one member runs work and all others report that no work waits there.
 fn no_standby(group: &Group) -> Option<String> {
     let states =
-        group.statuses.values().map(|it| Some((&it.node, it.work.as_ref()?.state.as_str())));
+        group.statuses.values().map(|it| Some((&it.node, it.work.as_ref()?.state.known()?)));
     let states: Vec<_> = states.collect::<Option<_>>()?;
-    let (idle, busy): (Vec<_>, Vec<_>) = states.into_iter().partition(|it| it.1 == "idle");
-    let [(node, "running")] = busy[..] else { return None };
+    let (idle, busy): (Vec<_>, Vec<_>) = states.into_iter().partition(|it| it.1 == WorkCode::Idle);
+    let [(node, WorkCode::Running)] = busy[..] else { return None };
     let all_replied = group.statuses.len() == group.members().len();
     (all_replied && !idle.is_empty())
         .then(|| format!("No other member waits to run the work: it will stop if {node} does."))

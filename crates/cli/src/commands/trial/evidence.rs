@@ -4,10 +4,11 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use hustings::internal::conditions::{Area, ConditionKind};
 use hustings::status::{ConditionStatus, JobStatus, OwnJobStatus, Status};
 use tokio::time::Instant;
 
-use crate::cluster::jobs::active;
+use crate::cluster::jobs::{self, active};
 
 /// The longest run, period or gap between reports of progress that a trial waits out.
 const BRIEF_MS: u64 = 10_000;
@@ -51,10 +52,12 @@ pub(super) fn blocking(status: &Status) -> impl Iterator<Item = &ConditionStatus
         })
     };
 
-    status.conditions.iter().filter(move |condition| match condition.kind.as_str() {
+    status.conditions.iter().filter(move |condition| match condition.kind.known() {
         // These also count failures before the trial. `failure_since` finds each new one.
-        "work_failing" | "job_failing" => false,
-        "job_overdue" if !condition.jobs.is_empty() && condition.jobs.iter().all(is_long_run) => {
+        Some(ConditionKind::WorkFailing | ConditionKind::JobFailing) => false,
+        Some(ConditionKind::JobOverdue)
+            if !condition.jobs.is_empty() && condition.jobs.iter().all(is_long_run) =>
+        {
             false
         }
         _ => condition.rating().1, // This is whether it blocks a rollout.
@@ -63,7 +66,7 @@ pub(super) fn blocking(status: &Status) -> impl Iterator<Item = &ConditionStatus
 
 /// Describes the condition `work_absent`, unless the group waits for the rest of the rollout.
 pub(super) fn absence(status: &Status) -> Option<String> {
-    let condition = blocking(status).find(|it| it.kind == "work_absent")?;
+    let condition = blocking(status).find(|it| it.kind == ConditionKind::WorkAbsent)?;
     (!is_new_group(status)).then(|| describe(condition))
 }
 
@@ -74,14 +77,18 @@ pub(super) fn is_new_group(status: &Status) -> bool {
 
 /// Whether a condition concerns the application. A drain is no remedy for any other.
 pub(super) fn is_of_application(condition: &ConditionStatus) -> bool {
-    condition.kind.split('_').any(|word| matches!(word, "work" | "job" | "command"))
+    area_of(condition) != Area::Cluster
+}
+
+pub(super) fn area_of(condition: &ConditionStatus) -> Area {
+    condition.kind.known().map_or(Area::Cluster, Area::of)
 }
 
 /// Whether the condition says that runs are overdue behind the retry of a failed one.
 pub(super) fn awaits_retry(status: &Status, condition: &ConditionStatus) -> bool {
     let has_failed =
         |name: &String| active(status).any(|job| job.name == *name && job.failures > 0);
-    condition.kind == "job_overdue" && condition.jobs.iter().any(has_failed)
+    condition.kind == ConditionKind::JobOverdue && condition.jobs.iter().any(has_failed)
 }
 
 pub(super) fn describe(condition: &ConditionStatus) -> String {
@@ -201,8 +208,7 @@ pub(super) fn is_since(ago_ms: Option<u64>, since: Instant) -> bool {
 }
 
 pub(super) fn is_running(job: &JobStatus) -> bool {
-    job.outcome.as_deref() == Some("running")
-        || job.ordered.as_ref().is_some_and(|run| run.running_since.is_some())
+    jobs::is_running(job) || job.ordered.as_ref().is_some_and(|run| run.running_since.is_some())
 }
 
 fn usual_ms(job: &JobStatus) -> Option<u64> {

@@ -3,11 +3,12 @@
 use std::time::Duration;
 
 use humantime::format_duration;
-use hustings::message::CallError;
-use hustings::status::Status;
+use hustings::internal::conditions::{Area, ConditionKind};
+use hustings::message::{CallError, Willingness};
+use hustings::status::{ApplicationCode, Status};
 use tokio::time::Instant;
 
-use super::evidence::{blocking, describe, exit_since, is_new_group};
+use super::evidence::{area_of, blocking, describe, exit_since, is_new_group};
 use super::{Arguments, Step, Stop, requests};
 use crate::cluster::admin::handover::leads;
 
@@ -94,7 +95,7 @@ impl<'a> Gate<'a> {
 
     /// A sidecar still reports a crash loop for a while after a release has fixed it.
     fn check_crash_loop(&mut self, status: &Status) -> Result<(), Stop> {
-        if application(status) != "failing" {
+        if application(status) != Some(ApplicationCode::Failing) {
             self.was_healthy = true;
             return Ok(());
         }
@@ -121,12 +122,14 @@ impl<'a> Gate<'a> {
             return Some(format!("{failure} (group {})", status.group));
         }
 
-        let own = status.member(&status.node).and_then(|own| own.willingness.as_deref());
+        let own = status.member(&status.node).and_then(|own| own.willingness.as_ref()?.known());
         let state = match application(status) {
             _ if status.witness => None,
-            "ready" if own == Some("unfit") => Some("reports that it is unfit"),
-            "ready" => None,
-            "absent" => Some("is starting, is down or does not ask to lead"),
+            Some(ApplicationCode::Ready) if own == Some(Willingness::Unfit) => {
+                Some("reports that it is unfit")
+            }
+            Some(ApplicationCode::Ready) => None,
+            Some(ApplicationCode::Absent) => Some("is starting, is down or does not ask to lead"),
             _ => Some("has exited, and has not run steadily since"),
         };
         if let Some(state) = state {
@@ -137,11 +140,18 @@ impl<'a> Gate<'a> {
         if leads(status) && !self.arguments.ready_only {
             return None;
         }
-        let condition = blocking(status).find(|it| !it.kind.starts_with("job_"));
+        // Only the undrain that this gate precedes ends `leads_without_work` on a drained member.
+        let condition = blocking(status).find(|it| {
+            let awaits_undrain = status.drained && it.kind == ConditionKind::LeadsWithoutWork;
+            area_of(it) != Area::Jobs && !awaits_undrain
+        });
         condition.map(describe).or_else(|| exit_since(status, ready_since))
     }
 }
 
-pub(super) fn application(status: &Status) -> &str {
-    status.work.as_ref().and_then(|work| work.application.as_deref()).unwrap_or("absent")
+pub(super) fn application(status: &Status) -> Option<ApplicationCode> {
+    match status.work.as_ref().and_then(|work| work.application.as_ref()) {
+        Some(code) => code.known(),
+        None => Some(ApplicationCode::Absent),
+    }
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use humantime::format_duration;
 use hustings::internal::conditions::REQUESTS_JOB;
 use hustings::message::CallError;
-use hustings::status::{OwnRequestsStatus, Status};
+use hustings::status::{ApplicationCode, Code, OwnRequestsStatus, RequestsCode, Status, WorkCode};
 use tokio::time::Instant;
 
 use super::requests::{self, Traffic};
@@ -116,14 +116,15 @@ impl GroupTrial {
         }
 
         let condition = self.check_conditions()?;
-        let state = self.status.work.as_ref().map_or("unknown", |work| &work.state);
-        if !matches!(state, "running" | "finished") {
+        let state = self.status.work.as_ref().map(|work| &work.state);
+        if !matches!(state.and_then(Code::known), Some(WorkCode::Running | WorkCode::Finished)) {
+            let state = state.map_or("unknown", Code::as_str);
             self.working_since = None;
             return Ok(Step::Waiting(format!("its work is {state}")));
         }
 
-        if let Some(refusal) = self.status.requests.as_ref().filter(|it| it.state != "admitted")
-            && refusal.state != "paused"
+        if let Some(refusal) = &self.status.requests
+            && !matches!(refusal.state.known(), Some(RequestsCode::Admitted | RequestsCode::Paused))
         {
             self.working_since = None;
             return Ok(Step::Waiting(format!("it admits no requests ({})", refusal.state)));
@@ -257,7 +258,7 @@ impl GroupTrial {
             return Err(Stop::Failed(failure));
         }
         match gate::application(&self.status) {
-            "ready" => Err(Stop::Undecided(cause.to_owned())),
+            Some(ApplicationCode::Ready) => Err(Stop::Undecided(cause.to_owned())),
             _ => Err(Stop::Failed("its application has gone away: read its log".to_owned())),
         }
     }
@@ -276,7 +277,7 @@ impl GroupTrial {
             self.blocked_since = Some(since);
         }
 
-        if gate::application(&self.status) != "ready" {
+        if gate::application(&self.status) != Some(ApplicationCode::Ready) {
             return Ok(Some("one of its workers has exited".to_owned()));
         }
         let condition = evidence::blocking(&self.status).next().map(evidence::describe);
@@ -328,7 +329,7 @@ impl GroupTrial {
             }
         }
         if let Some(work) = &self.status.work
-            && work.state == "running"
+            && work.state == WorkCode::Running
             && work.jobs.is_empty()
         {
             let result = evidence::running_result(work.progress_ago_ms, self.began);

@@ -1,5 +1,6 @@
 //! Judges a release by what its member has seen of its `Requests`: panics, and a failing check.
 
+use hustings::message::Willingness;
 use hustings::status::{OwnRequestsStatus, Status};
 
 use super::Stop;
@@ -69,8 +70,9 @@ pub(super) async fn is_another_fit(client: &AdminClient<'_>, tried: &Status) -> 
     let statuses = all.groups.values().flat_map(|group| group.statuses.values());
 
     statuses.filter(|it| it.group == tried.group && it.node != tried.node).any(|other| {
-        let willingness = other.member(&other.node).and_then(|own| own.willingness.as_deref());
-        willingness == Some("willing") && failing_check(other).is_none()
+        let willingness =
+            other.member(&other.node).and_then(|own| own.willingness.as_ref()?.known());
+        willingness == Some(Willingness::Willing) && failing_check(other).is_none()
     })
 }
 

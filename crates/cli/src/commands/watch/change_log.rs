@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use hustings::NodeId;
+use hustings::status::Working;
 use hustings_trace::internal::MomentInternals;
 use hustings_trace::internal::explain::Moment;
 use hustings_trace::internal::printable;
@@ -171,7 +172,7 @@ impl FailureRun {
 }
 
 fn is_working(group: &Group) -> bool {
-    group.reporter().is_some_and(|status| status.working == "yes")
+    group.reporter().is_some_and(|status| status.working == Working::Yes)
 }
 
 fn counters(group: &Group) -> impl Iterator<Item = (NodeId, u64)> {

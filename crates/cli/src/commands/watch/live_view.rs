@@ -9,7 +9,6 @@ use std::sync::mpsc::{self, Receiver, Sender};
 use std::time::Duration;
 
 use hustings::NodeId;
-use hustings::event::Role;
 use hustings::internal::Order;
 use hustings::internal::grpc::Security;
 use hustings::status::{ElectionStatus, Status};
@@ -414,7 +413,7 @@ impl View for LiveView {
         let health = Health::of(group);
         scene.headline = format!("{}\n {health}", summary::headline(group));
         scene.is_healthy =
-            health.verdict == GroupStatus::Healthy && Work::of(group) == Work::Running;
+            health.judgement.status == GroupStatus::Healthy && Work::of(group) == Work::Running;
         scene.explanation = summary::last_election(group).unwrap_or_default();
         scene.header = header.map(str::to_owned).to_vec();
         scene.rows = members.iter().map(|node| (mark(group, node), cells(group, node))).collect();
@@ -427,9 +426,9 @@ impl View for LiveView {
 
 /// `2 problems; last progress 3s ago.`
 fn note(health: &Health) -> String {
-    let codes = BTreeSet::from_iter(health.problems.iter().map(|problem| &problem.code));
+    let codes = BTreeSet::from_iter(health.judgement.problems.iter().map(|problem| &problem.kind));
     let problems = match codes.len() {
-        0 if health.verdict == GroupStatus::Unknown => "No problem is visible".to_owned(),
+        0 if health.judgement.status == GroupStatus::Unknown => "No problem is visible".to_owned(),
         0 => "No problems".to_owned(),
         1 => "1 problem".to_owned(),
         count => format!("{count} problems"),
@@ -453,8 +452,7 @@ fn mark(group: &Group, node: &NodeId) -> Mark {
     let Some(status) = group.statuses.get(node) else {
         return if group.partial.is_some() { Mark::Unknown } else { Mark::Down };
     };
-    let role = Role::ALL.iter().find(|role| role.code() == status.role);
-    role.map_or(Mark::Unknown, |role| Mark::of(*role, status.leader.is_some()))
+    status.role.known().map_or(Mark::Unknown, |role| Mark::of(role, status.leader.is_some()))
 }
 
 /// Returns a member's table row. The time of last contact comes from the leader if possible.
@@ -478,15 +476,14 @@ fn cells(group: &Group, node: &NodeId) -> Vec<String> {
     };
 
     let own = status.member(node);
-    let role = Role::ALL.iter().find(|role| role.code() == status.role);
     vec![
         node.to_string(),
-        role.map_or(status.role.as_str(), |role| role.words()).to_owned(),
+        status.role.known().map_or(status.role.as_str(), |role| role.words()).to_owned(),
         status.term.to_string(),
         heard,
         if status.ready { "yes" } else { "no" }.to_owned(),
         own_disk(status).unwrap_or("-").to_owned(),
-        status.working.clone(),
+        status.working.to_string(),
         own.map(|own| note::note(own, Some(status))).unwrap_or_default(),
     ]
 }

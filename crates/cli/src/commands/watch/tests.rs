@@ -38,7 +38,7 @@ pub(crate) fn attempt(term: u64, error: &str) -> Survey {
         let status: Status = serde_json::from_value(status).expect("a status");
         group.statuses.insert(status.node.clone(), status);
     }
-    Survey { groups: [("demo/main".to_owned(), group)].into(), unanswered: Vec::new() }
+    Survey { groups: [("demo/main".to_owned(), group)].into(), ..Survey::default() }
 }
 
 pub(crate) fn changed(mut survey: Survey, change: impl FnMut(&mut Status)) -> Survey {

@@ -3,8 +3,8 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, VecDeque};
 
-use hustings::observer::Severity;
-use hustings::status::JobStatus;
+use hustings::observer::{ConditionKind, Severity};
+use hustings::status::{JobStatus, WorkCode, Working};
 use hustings_trace::internal::explain::Status as GroupStatus;
 
 use crate::cluster::health::Health;
@@ -35,15 +35,17 @@ impl Work {
             return Work::Failing;
         }
 
-        let verdict = Health::of(group).verdict;
+        let verdict = Health::of(group).judgement.status;
         let Some(leader) = group.leader().and_then(|(leader, _)| group.statuses.get(leader)) else {
             return if verdict == GroupStatus::Leaderless { Work::Absent } else { Work::Unknown };
         };
-        match leader.working.as_str() {
-            "yes" if verdict == GroupStatus::Degraded => Work::Degraded,
-            "yes" => Work::Running,
-            "stalled" => Work::Failing,
-            _ if leader.work.as_ref().is_some_and(|work| work.state == "failed") => Work::Failing,
+        match leader.working.known() {
+            Some(Working::Yes) if verdict == GroupStatus::Degraded => Work::Degraded,
+            Some(Working::Yes) => Work::Running,
+            Some(Working::Stalled) => Work::Failing,
+            _ if leader.work.as_ref().is_some_and(|work| work.state == WorkCode::Failed) => {
+                Work::Failing
+            }
             _ => Work::Absent,
         }
     }
@@ -51,7 +53,7 @@ impl Work {
     /// Returns a job's state while the leader's work runs.
     fn of_job(group: &Group, job: &JobStatus) -> Work {
         let is_ordered = job.ordered.as_ref().is_some_and(|run| run.running_since.is_some());
-        let is_running = is_ordered || job.outcome.as_deref() == Some("running");
+        let is_running = is_ordered || jobs::is_running(job);
         match severity(group, job) {
             Some(Severity::Page) => Work::Failing,
             _ if job.paused.is_some() && !is_running => Work::Absent,
@@ -120,7 +122,7 @@ fn severity(group: &Group, job: &JobStatus) -> Option<Severity> {
     let leader = group.reporter()?;
     let severities = leader.conditions.iter().filter_map(|condition| {
         // `job_table` names no job, because it concerns them all.
-        if condition.jobs.is_empty() && condition.kind.starts_with("job_") {
+        if condition.jobs.is_empty() && condition.kind == ConditionKind::JobTable {
             return Some(Severity::Ticket);
         }
         condition.jobs.contains(&job.name).then(|| condition.rating().0)

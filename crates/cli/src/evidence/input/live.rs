@@ -11,12 +11,14 @@ use std::time::UNIX_EPOCH;
 use hustings::internal::grpc::download;
 use hustings::internal::grpc::download::{Download, DownloadError};
 use hustings::message::CallError;
+use hustings_trace::internal::advice::Target;
 use hustings_trace::internal::explain::Moment;
 use hustings_trace::internal::printable;
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
 
 use super::selection::Selection;
+use crate::cluster::health;
 use crate::cluster::survey::{ConnectionArgs, Group, PartialView, Survey, survey};
 
 const COPY_REMEDY: &str = "copy its journal from its host, and pass that file too";
@@ -29,8 +31,8 @@ pub(super) struct LiveJournals {
     pub(super) missing: Vec<MissingJournal>,
     /// The wall clocks of the members that gave a journal, ascending, with cluster and node.
     pub(super) clocks: Vec<(Moment, String, String)>,
-    /// The members that gave a journal.
-    sources: Vec<Member>,
+    /// By `CLUSTER/GROUP`.
+    targets: BTreeMap<String, Target>,
 }
 
 /// A member that gave no journal, or only an outdated one.
@@ -76,7 +78,7 @@ impl LiveJournals {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
         runtime.map_err(|error| format!("cannot start a runtime: {error}"))?.block_on(async {
             let mut downloads = JoinSet::new();
-            for member in live.members(survey(addresses, &security, timeout).await, selection) {
+            for member in live.members(&survey(addresses, &security, timeout).await, selection) {
                 let security = security.clone();
                 downloads.spawn(async move {
                     let address = member.address.as_deref().unwrap_or_default();
@@ -103,15 +105,13 @@ impl LiveJournals {
         self.clocks.first().map(|(clock, ..)| *clock)
     }
 
-    /// Returns the address of a member of `CLUSTER/GROUP` that gave its journal, and whether that
-    /// member has other groups.
-    pub(super) fn address_in(&self, group: &str) -> Option<(&str, bool)> {
-        let member = self.sources.iter().find(|member| member.groups.contains(group))?;
-        Some((member.address.as_deref()?, member.groups.len() > 1))
+    /// Returns where the commands of a remedy for `CLUSTER/GROUP` go.
+    pub(super) fn target_in(&self, group: &str) -> Option<&Target> {
+        self.targets.get(group)
     }
 
     /// Returns the members that answered, and notes the others as missing.
-    fn members(&mut self, survey: Survey, selection: &Selection<'_>) -> Vec<Member> {
+    fn members(&mut self, survey: &Survey, selection: &Selection<'_>) -> Vec<Member> {
         let is_selected = |group: &Group| {
             let mut answers = group.statuses.values();
             answers.any(|it| selection.is_group(it.cluster.as_str(), it.group.as_str()))
@@ -124,6 +124,7 @@ impl LiveJournals {
         let (mut reached_at, mut unreachable) = (BTreeMap::new(), BTreeMap::new());
         for (key, group) in survey.groups.iter().filter(|(_, it)| takes_all || is_selected(it)) {
             let Some(any) = group.statuses.values().next() else { continue };
+            self.targets.extend(health::target(group).map(|target| (key.clone(), target)));
             for node in group.members() {
                 let name = (any.cluster.to_string(), node.to_string());
                 let member = |address: Option<&str>| Member {
@@ -147,20 +148,15 @@ impl LiveJournals {
         // An answer for any group is enough to download the journal.
         unreachable.retain(|name, _| !reached_at.contains_key(name));
         self.missing.extend(unreachable.into_values());
-        for (address, error) in survey.unanswered {
+        for (address, error) in &survey.unanswered {
             // It has answered for another group, and one journal holds them all.
-            if reached_at.values().any(|member| member.address.as_ref() == Some(&address)) {
+            if reached_at.values().any(|member| member.address.as_ref() == Some(address)) {
                 continue;
             }
 
-            let remedy = match error {
-                CallError::Tls(_) => "check the address, and the certificates of --tls DIR",
-                _ => {
-                    "check the address, pass --tls DIR if the members use TLS, or try another member"
-                }
-            };
-            let member = Member { address: Some(address), ..Member::default() };
-            self.missing.push(member.missing("unreachable", reason(&error), remedy));
+            let remedy = survey.remedy_for(error).trim_end_matches('.');
+            let member = Member { address: Some(address.clone()), ..Member::default() };
+            self.missing.push(member.missing("unreachable", reason(error), remedy));
         }
         reached_at.into_values().collect()
     }
@@ -186,7 +182,6 @@ impl LiveJournals {
                     let since_1970 = time.duration_since(UNIX_EPOCH).unwrap_or_default();
                     self.clocks.push((Moment::default().after(since_1970), cluster, node));
                     self.journals.push((name, lines));
-                    self.sources.push(member.clone());
                 }
                 match write_error {
                     Some(error) => {

@@ -71,8 +71,6 @@ pub(crate) enum Remedy {
     CheckTransport,
     /// The remedy in the table of conditions, for these members.
     Of(ConditionKind, Vec<Name>),
-    /// The same for a fault that lasts, and has shown only on the present leader.
-    OfLeader(ConditionKind),
     /// So many leaders in a row were shut down.
     FindRestarter(usize),
     AlreadyRemoved,
@@ -152,6 +150,38 @@ impl Fault {
             self.signs[0],
             AwaitedRequests { .. } | CheckFailed { .. } | RequestsPaused | SetUpRan { .. }
         )
+    }
+
+    /// Whether the judge of the present has the remedy for this fault while it lasts. The others
+    /// have a remedy that only the past shows, such as the direction of a cut.
+    pub(crate) fn is_judged_in_present(&self) -> bool {
+        use Cause::{
+            CertificateExpired, CommitStalled, Drained, FailedDisk, JobPaused, JobUndeclared,
+            NoQuorum, NoWorker, SlowDisk, Unknown, WorkFailed, WorkFinished, WorkSilent,
+            WorkStalled,
+        };
+
+        match self.remedy {
+            Remedy::FindProgram | Remedy::InspectTask(_) => false,
+            Remedy::Of(..) => true,
+            _ => matches!(
+                self.cause,
+                CertificateExpired
+                    | CommitStalled
+                    | Drained
+                    | FailedDisk
+                    | JobPaused
+                    | JobUndeclared
+                    | NoQuorum
+                    | NoWorker
+                    | SlowDisk
+                    | Unknown
+                    | WorkFailed
+                    | WorkFinished
+                    | WorkSilent
+                    | WorkStalled
+            ),
+        }
     }
 
     /// Adds another fault with the same cause.

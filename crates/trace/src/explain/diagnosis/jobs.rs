@@ -2,8 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use hustings::status::{Coded, JobReason};
+
+use super::job_records::{self, JobRecord};
+use crate::advice::Loss;
 use crate::explain::timeline::{Event, History, JobOutcome, LostRuns, Moment, OrderAction, Work};
-use crate::{Fact, JobAttempt, Name};
+use crate::{Fact, JobAttempt, Name, legacy};
 use hustings::internal::conditions::ConditionKind;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -18,6 +22,7 @@ pub(crate) struct JobProblems {
     /// Each order's time, operator, action and job.
     pub(crate) orders: Vec<(Moment, [Name; 3])>,
     pub(crate) paused: BTreeSet<Name>,
+    pub(crate) records: BTreeMap<Name, JobRecord>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -51,6 +56,7 @@ impl JobProblems {
             ..JobProblems::default()
         };
         for event in &history.events {
+            job_records::replay(&mut problems.records, event);
             match &event.record.fact {
                 Fact::JobAttempt(attempt) => problems.add_attempt(event, attempt),
                 Fact::JobOrdered { job, action, by, .. } => {
@@ -139,6 +145,23 @@ impl JobProblems {
             failure.cleared.get_or_insert(event.at);
         }
     }
+}
+
+/// Returns those of the runs that no retry has made up.
+pub(crate) fn open_loss(lost: &LostRuns) -> Option<Loss> {
+    let count = lost.count.saturating_sub(lost.made_up.len() as u64);
+    if count == 0 {
+        return None;
+    }
+
+    let reason = match lost.reason {
+        _ if lost.due.is_none() => legacy::UNDATED_LOSS_REASON,
+        // A record of the attempt alone does not say what interrupted it.
+        JobOutcome::Interrupted => JobReason::PlannedStop,
+        _ => JobReason::of_code(lost.reason.code()).unwrap_or(JobReason::Unknown),
+    };
+    let due = lost.due.iter().flatten().rfind(|due| !lost.made_up.contains(*due));
+    Some(Loss { count, due: due.cloned(), reason, is_uncertain: lost.is_uncertain })
 }
 
 fn repeated_runs(history: &History) -> Vec<RepeatedRun> {

@@ -1,18 +1,14 @@
-//! Fits a remedy to what only leaders suffer: work that fails on the present one alone, and a
-//! shutdown of each in turn.
+//! Finds something that shuts down each leader in turn, such as a liveness probe.
 
 use std::collections::BTreeSet;
 
 use super::cause::Cause;
 use super::episode::Episode;
-use super::fault::{Fault, Remedy};
-use super::health::Health;
+use super::fault::Remedy;
 use super::ranking::{JUST_NOW, NEAR};
-use super::sign::Sign;
 use super::verdict::Verdict;
 use crate::Name;
 use crate::explain::timeline::{CLOCK_ERROR, Era, History};
-use hustings::internal::conditions::ConditionKind;
 
 /// Fewer shutdowns of leaders in a row may be an operator's.
 const RESTARTS_MIN: usize = 3;
@@ -20,42 +16,14 @@ const RESTARTS_MIN: usize = 3;
 const RESTARTS_MAX: usize = 100;
 
 impl Verdict {
-    pub(crate) fn look_at_leaders(
-        &mut self,
-        history: &History,
-        episode: &Episode<'_>,
-        state: &Health,
-    ) {
+    pub(crate) fn look_at_leaders(&mut self, history: &History, episode: &Episode<'_>) {
         let fault = &mut self.causes[0];
-        let is_on_leader = !fault.is_past
-            && fault.remedy == Remedy::General
-            && state.leader.as_ref().is_some_and(|(leader, _)| fault.members == [leader.clone()]);
-
-        let remedy = match fault.cause {
-            Cause::WorkSilent if is_on_leader => Some(Remedy::OfLeader(ConditionKind::WorkSilent)),
-            Cause::WorkFailed if is_on_leader && could_move(history, state, fault) => {
-                Some(Remedy::OfLeader(ConditionKind::JobFailing))
-            }
-            Cause::Planned => restarted_leaders(history, episode).map(Remedy::FindRestarter),
-            _ => None,
-        };
-        if let Some(remedy) = remedy {
-            fault.remedy = remedy;
+        if fault.cause == Cause::Planned
+            && let Some(count) = restarted_leaders(history, episode)
+        {
+            fault.remedy = Remedy::FindRestarter(count);
         }
     }
-}
-
-/// Whether jobs have failed, and another member could run them. Other work that fails moves by
-/// itself.
-fn could_move(history: &History, state: &Health, fault: &Fault) -> bool {
-    let is_able = |node: &Name| {
-        !fault.members.contains(node)
-            && !state.missing.contains(node)
-            && !state.down.nodes().contains(node)
-            && history.members.standby(node, state.at).is_none()
-    };
-    matches!(&fault.signs[0], Sign::WorkFailed(failures) if !failures.jobs.is_empty())
-        && history.members.voters(state.at).iter().any(is_able)
 }
 
 /// Counts the leaders in a row, up to `episode`, that were shut down while no follower was. A

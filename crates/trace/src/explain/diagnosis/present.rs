@@ -10,7 +10,8 @@ use super::ranking::{JUST_NOW, NEAR};
 use super::verdict::Verdict;
 use crate::Name;
 use crate::explain::timeline::{History, Moment, OrderAction};
-use hustings::internal::conditions::ConditionKind::{DiskNotAdmitted, JobPaused};
+use hustings::internal::conditions::Area;
+use hustings::internal::conditions::ConditionKind::{self, DiskNotAdmitted, JobPaused};
 
 /// A condition that is raised this soon after a fault may be its result, as a missed run is.
 const REPORTED_WITHIN: Duration = Duration::from_secs(10);
@@ -70,7 +71,7 @@ impl Health {
 }
 
 fn concerns_work(code: &Name) -> bool {
-    ["job_", "work_", "command_"].iter().any(|prefix| code.starts_with(prefix))
+    ConditionKind::from_code(code).is_some_and(|kind| Area::of(kind) != Area::Cluster)
 }
 
 /// Returns since when a condition has held. A restart or new details begin another report of it.

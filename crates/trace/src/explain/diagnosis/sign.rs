@@ -223,8 +223,8 @@ pub(crate) enum Sign {
     /// The scheduled jobs that were running when the process died.
     JobsRunning {
         jobs: Vec<Name>,
-        /// The one that was running more often than any other.
-        suspect: Option<Name>,
+        /// The jobs that were running at every one of several deaths, continuous ones included.
+        suspects: Vec<Name>,
     },
     /// A condition, and a time up to which it was observed.
     Condition(Reported, Moment),

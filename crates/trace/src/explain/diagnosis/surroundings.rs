@@ -1,7 +1,7 @@
 //! Adds to the diagnosis (`Verdict`) of an outage or fault (`Episode`) what happened around it.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::cause::Cause;
@@ -15,8 +15,8 @@ use super::ranking::NEAR;
 use super::selection::nearest;
 use super::sign::Sign;
 use super::verdict::Verdict;
-use crate::explain::timeline::{History, JobOutcome, Maintenance, Members, Moment};
-use crate::{Fact, Name, OrderBy};
+use crate::explain::timeline::{Event, History, JobOutcome, Maintenance, Members, Moment};
+use crate::{Fact, JobAttempt, Name, OrderBy};
 use hustings::internal::conditions::ConditionKind;
 
 /// The most episodes, and the most changes by operators, that are shown around one.
@@ -149,26 +149,46 @@ fn name_running_jobs(fault: &mut Fault, history: &History, episode: &Episode<'_>
         Sign::WorkFailed(runs) => runs.last.has_died && runs.jobs.is_empty(),
         _ => matches!(fault.cause, Cause::Crash | Cause::RestartLoop),
     };
+    if !has_died {
+        return;
+    }
+
+    // The jobs that each death has cut off, by the term in which that was recorded.
+    let mut deaths = BTreeMap::<Option<u64>, BTreeSet<&Name>>::new();
+    let mut scheduled = BTreeSet::new();
     let from = if fault.cause == Cause::RestartLoop { episode.from } else { fault.at };
-    let events = history.during(from.before(REPORT_DELAY), episode.until.after(REPORT_DELAY));
-    let jobs = events.iter().filter(|_| has_died).filter_map(|event| {
-        let Fact::JobAttempt(attempt) = &event.record.fact else { return None };
-        // A member reports the runs of its dead program, and the next leader those of a dead member.
-        let ran_on = match attempt.ending() {
-            JobOutcome::Interrupted if fault.is_of_work() => event.node(),
-            JobOutcome::Unknown => &history.eras_until(event.at).iter().nth_back(1)?.leader,
-            _ => return None,
-        };
-        (attempt.due.is_some() && fault.members.contains(ran_on)).then(|| attempt.job.clone())
-    });
+    for event in history.during(from.before(REPORT_DELAY), episode.until.after(REPORT_DELAY)) {
+        let Some(attempt) = cut_off_attempt(fault, history, event) else { continue };
+        deaths.entry(event.record.term).or_default().insert(&attempt.job);
+        if attempt.due.is_some() {
+            scheduled.insert(attempt.job.clone());
+        }
+    }
+    if scheduled.is_empty() {
+        return;
+    }
 
-    let mut deaths = BTreeMap::<Name, usize>::new();
-    jobs.for_each(|job| *deaths.entry(job).or_default() += 1);
-    let Some(most) = deaths.values().max() else { return };
+    let mut suspects = BTreeSet::from_iter(deaths.values().flatten().copied());
+    suspects.retain(|job| deaths.len() > 1 && deaths.values().all(|jobs| jobs.contains(job)));
+    let suspects = suspects.into_iter().cloned().collect();
+    fault.signs.push(Sign::JobsRunning { jobs: scheduled.into_iter().collect(), suspects });
+}
 
-    let mut suspects = deaths.iter().filter(|(_, count)| *count == most).map(|(job, _)| job);
-    let suspect = suspects.next().filter(|_| suspects.next().is_none()).cloned();
-    fault.signs.push(Sign::JobsRunning { jobs: deaths.into_keys().collect(), suspect });
+/// Returns the attempt that `event` reports, if it ended with a process of the fault's members.
+fn cut_off_attempt<'h>(
+    fault: &Fault,
+    history: &History,
+    event: &'h Event,
+) -> Option<&'h JobAttempt> {
+    let Fact::JobAttempt(attempt) = &event.record.fact else { return None };
+
+    // A member reports the runs of its dead program, and the next leader those of a dead member.
+    let ran_on = match attempt.ending() {
+        JobOutcome::Interrupted if fault.is_of_work() => event.node(),
+        JobOutcome::Unknown => &history.eras_until(event.at).iter().nth_back(1)?.leader,
+        _ => return None,
+    };
+    fault.members.contains(ran_on).then_some(attempt)
 }
 
 /// If `REPEATED` or more cuts share a member with the cut `first`, turns it into a flapping link

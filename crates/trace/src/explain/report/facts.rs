@@ -35,8 +35,9 @@ pub(super) struct Table {
     rows: Vec<Row>,
     /// The short form, with its own title.
     summary: Vec<Line>,
-    /// Whether it shows a problem that holds at the end of the evidence, and its remedy.
+    /// Whether it shows a problem that holds at the end of the evidence.
     pub(super) is_present: bool,
+    /// The remedy for a recent event in it.
     pub(super) remedy: Option<Advice>,
 }
 
@@ -70,20 +71,6 @@ impl Facts {
             lost,
             unnamed_jobs,
         }
-    }
-
-    /// Returns the code of what the scheduler has recorded that `job` waits for.
-    pub(super) fn wait_of(&self, job: &str) -> Option<&str> {
-        self.row_of(job)?["waits_for"].as_str()
-    }
-
-    /// Whether the last attempt of `job` has succeeded, and nothing holds it up.
-    pub(super) fn has_succeeded(&self, job: &str) -> bool {
-        self.row_of(job).is_some_and(|row| row["state"] == jobs::State::Succeeded.code())
-    }
-
-    fn row_of(&self, job: &str) -> Option<&Value> {
-        self.jobs.rows.iter().map(|row| &row.json).find(|row| row["job"] == job)
     }
 
     pub(super) fn to_json(&self) -> Value {

@@ -5,13 +5,13 @@ use std::fmt;
 
 use serde_json::{Value, json};
 
-use super::remedies::{ask_status, table_advice};
+use super::remedies::ask_status;
 use super::words::{grouped, list, short_list};
-use crate::advice::{self, Advice, Case, Situation};
+use crate::advice::Advice;
 use crate::explain::diagnosis::{DownApplications, Health, Status};
 use crate::explain::timeline::{Reported, iso, spoken};
 use crate::{Name, plain, printable};
-use hustings::internal::conditions::{ConditionKind, Severity};
+use hustings::internal::conditions::{Area, ConditionKind, Severity};
 
 impl Health {
     /// Returns the remedy for a problem that only the status line shows, as when the records stop.
@@ -33,99 +33,9 @@ impl Health {
                     ": if this evidence is current, {who} member is down or has stopped recording."
                 )));
             }
-            // Release 0.1.1 has no condition for an application that is down.
-            _ if !self.down.0.is_empty() && self.reported.is_empty() => {
-                return Some(table_advice(ConditionKind::WorkAbsent, &self.down.nodes()));
-            }
-            _ => return self.work.refusal.as_ref()?.advice(),
+            _ => return None,
         };
         Some(Advice::new(advice))
-    }
-
-    /// Returns the remedy for voters that are stopped or silent.
-    pub(super) fn advice_on_absent(&self, absent: &[Name], has_quorum: bool) -> Option<Advice> {
-        let holds = |kind| self.reported.iter().any(|it| it.is(kind));
-        if self.status == Status::Stopped || holds(ConditionKind::DiskAdmissionImpossible) {
-            return None;
-        }
-
-        if self.is_alone {
-            return Some(Advice::new(format!("bring {} back.", list(absent))));
-        }
-
-        let reason = match has_quorum {
-            true if self.leader.is_none() => "the others have no leader",
-            true => "until then the group tolerates fewer failures",
-            false if holds(ConditionKind::DiskNotAdmitted) => {
-                "a disk has no vote until a leader admits it"
-            }
-            false => "an election starts as soon as a quorum is running",
-        };
-        Some(Advice::new(format!("bring {} back: {reason}.", list(absent))))
-    }
-
-    /// Returns the condition whose remedy also ends `condition`, or else `condition` itself.
-    pub(super) fn root_of<'c>(&'c self, condition: &'c Reported) -> &'c Reported {
-        let newest = |kind| self.reported.iter().rfind(|it| it.is(kind));
-        let kind = ConditionKind::from_code(&condition.code);
-        let root =
-            kind.map(|it| advice::root(it, self.leader.is_some(), &|it| newest(it).is_some()));
-        root.filter(|_| root != kind).and_then(newest).unwrap_or(condition)
-    }
-
-    /// `wait` is the code of what the scheduler waits for, if the condition concerns one job.
-    pub(super) fn remedy_for(&self, condition: &Reported, wait: Option<&str>) -> Option<Advice> {
-        let kind = ConditionKind::from_code(&condition.code)?;
-        let alike = self.reported.iter().filter(|it| {
-            it.code == condition.code && it.is_of_follower_disks == condition.is_of_follower_disks
-        });
-        let peers = alike.clone().filter_map(|it| it.details.as_ref()).flat_map(|it| &it.peers);
-
-        Some(advice::remedy(&Situation {
-            peers: peers.map(|(peer, _)| &**peer).collect(),
-            jobs: condition.jobs().iter().map(|it| &**it).collect(),
-            leader: self.leader.as_ref().map(|(leader, _)| &**leader),
-            case: self.case_of(kind, condition, wait),
-            ..Situation::new(kind, alike.map(|it| &*it.node))
-        }))
-    }
-
-    fn case_of<'c>(
-        &'c self,
-        kind: ConditionKind,
-        condition: &Reported,
-        wait: Option<&'c str>,
-    ) -> Case<'c> {
-        use ConditionKind::{ClocksDiffer, JobOverdue, JobPaused, LeadsWithoutWork};
-        let has_failed = condition.jobs().iter().any(|job| self.has_failed(job));
-        let is_blocked = condition.details.as_ref().is_some_and(|it| !it.blocked_jobs.is_empty());
-
-        match kind {
-            _ if condition.is_of_second_process => Case::SecondProcess,
-            _ if condition.is_of_follower_disks => Case::FollowerDisk,
-            ClocksDiffer => self.wrong_clock.as_deref().map_or(Case::Usual, Case::WrongClock),
-            LeadsWithoutWork if self.drained.contains(&condition.node) => {
-                Case::Standby(self.drained.first().map(|it| &**it))
-            }
-            JobPaused if has_failed => Case::Failed,
-            JobOverdue => match wait {
-                Some(code) => Case::Waits(code),
-                None if is_blocked && has_failed => Case::Failed,
-                None if is_blocked => Case::StillRuns,
-                None => Case::Usual,
-            },
-            _ => Case::Usual,
-        }
-    }
-
-    /// Returns the remedy for these paused jobs, if there are any.
-    pub(super) fn advice_on_pauses(&self, jobs: &[&Name]) -> Option<Advice> {
-        let job = (jobs.len() == 1).then_some(&***jobs.first()?);
-        Some(advice::resume(job, jobs.iter().any(|job| self.has_failed(job))))
-    }
-
-    fn has_failed(&self, job: &Name) -> bool {
-        self.jobs.failures.get(job).is_some_and(|it| it.cleared.is_none())
     }
 
     /// Returns the newest report of each condition, by code. A replaced disk comes before a new
@@ -162,11 +72,11 @@ impl Health {
         let names = |names: &[Name]| -> Value { names.iter().map(|name| &**name).collect() };
         let conditions =
             self.conditions.iter().map(|(code, nodes)| ((**code).to_owned(), names(nodes)));
-        let of_jobs =
-            self.newest_reports().into_iter().filter(|(code, _)| code.starts_with("job_"));
+        let of_jobs = self.newest_reports().into_iter().filter(|(code, _)| is_of_jobs(code));
         let texts = of_jobs.map(|(code, it)| (code, it.details.as_ref().map(|it| &*it.text)));
         json!({
             "at": iso(self.at),
+            "problems": self.judgement.codes(),
             "status": self.status.code(),
             "severity": self.severity().map(Severity::code),
             "leader": self.leader.as_ref().map(|(leader, _)| &**leader),
@@ -195,6 +105,11 @@ impl fmt::Display for Health {
 }
 
 impl Health {
+    /// The judgement is of the end of the evidence, so it does not rate any other time.
+    fn severity(&self) -> Option<Severity> {
+        if self.status == self.judgement.status { self.judgement.severity } else { None }
+    }
+
     /// `DEGRADED (page)`
     pub(super) fn rating(&self) -> String {
         let severity = self.severity().map(|it| format!(" ({})", it.code())).unwrap_or_default();
@@ -229,6 +144,12 @@ impl Health {
             (Some((leader, term)), Status::Healthy | Status::Degraded) => {
                 write!(f, "{leader} leads T{term}")?;
             }
+            (Some((leader, term)), _) if self.judgement.voters.unknown.is_empty() => {
+                write!(
+                    f,
+                    "{leader} leads T{term}, but the conditions of some voters are not recorded"
+                )?;
+            }
             (Some((leader, term)), _) => write!(
                 f,
                 "the last known leader is {leader} in T{term}, but not every voter has a recent sign of life"
@@ -253,6 +174,10 @@ impl Health {
         }
         Ok(())
     }
+}
+
+pub(super) fn is_of_jobs(code: &str) -> bool {
+    ConditionKind::from_code(code).is_some_and(|kind| Area::of(kind) == Area::Jobs)
 }
 
 /// Every member reads these from the job table, wherever the job ran.

@@ -10,10 +10,10 @@ use super::due_times::{describe_due, describe_made_up, due_ranges};
 use super::lines::Line;
 use super::remedies::LET_RUNS_FINISH;
 use super::words::{grouped, short_list};
-use crate::advice::{self, Advice, Command, Losses};
-use crate::explain::diagnosis::{Failure, JobProblems, NEAR, RepeatedRun};
+use crate::advice::{self, Advice, Command, Loss, Losses};
+use crate::explain::diagnosis::{Failure, JobProblems, NEAR, RepeatedRun, open_loss};
 use crate::explain::timeline::{JobOutcome, LostRuns, Moment, iso};
-use crate::{JobAttempt, Name, OrderBy, legacy, plain, printable};
+use crate::{JobAttempt, Name, OrderBy, plain, printable};
 
 /// The most ranges of due times in the evidence for a cause.
 const RANGES_MAX: usize = 8;
@@ -59,13 +59,10 @@ impl JobProblems {
 
         for series in lost.chunk_by(|one, next| one.is_like(next) && is_past(one) == is_past(next))
         {
-            let remedy = repeat
-                .as_ref()
-                .filter(|it| series.contains(it))
-                .map(|it| advice_on_losses(&[it], 1, &lost));
+            let remedy = repeat.as_ref().filter(|it| series.contains(it)).map(advice_on_last_run);
             let text =
                 format!("    Lost: {}{}.", count_losses(series), due_ranges(series, now).concat());
-            lines.push(Line::new(text).with_remedy(remedy));
+            lines.push(Line::of_losses(text, remedy));
         }
         lines
     }
@@ -149,11 +146,30 @@ impl JobProblems {
             .lost
             .iter()
             .filter(|it| it.needs_retry() && !it.is_past(last_success(&it.job), from));
-        let remedy = match &*Vec::from_iter(open) {
-            [] => None,
-            all => Some(advice_on_losses(all, total(all.iter().copied()), &self.lost)),
-        };
-        Some(Line::new(text + ".").with_remedy(remedy))
+        let open = Vec::from_iter(open);
+
+        text += ".";
+        if may_be_dropped(&open, &self.lost) {
+            text +=
+                " The job table keeps ten losses of a job: make up older ones without hustings.";
+        }
+        Some(Line::of_losses(text, self.advice_on_losses(&open)))
+    }
+
+    /// Returns the remedy for the `open` ones among the lost runs.
+    fn advice_on_losses(&self, open: &[&LostRuns]) -> Option<Advice> {
+        let open = Vec::from_iter(open.iter().filter_map(|it| Some((&*it.job, open_loss(it)?))));
+        let mut losses = Losses::default();
+        open.iter().for_each(|(job, loss)| losses.add(job, loss));
+
+        // `job retry --all` would also repeat the past losses, and those of a pause.
+        let covered =
+            self.lost.iter().filter(|it| losses.jobs.len() > 1 || losses.jobs.contains(&*it.job));
+        let covered = covered.filter_map(open_loss).count();
+        losses.has_intended =
+            covered > open.len() || self.paused.iter().any(|job| losses.jobs.contains(&**job));
+
+        (losses.count > 0).then(|| advice::repeat(&losses, Command::on_evidence("explain")))
     }
 }
 
@@ -213,29 +229,12 @@ impl RepeatedRun {
     }
 }
 
-/// Returns the command for the last of these runs if `count` is 1, and else that for all. `every`
-/// also has the losses that need no remedy.
-fn advice_on_losses(all: &[&LostRuns], count: u64, every: &[LostRuns]) -> Advice {
-    let reasons = all
-        .iter()
-        .map(|it| if it.due.is_some() { it.reason.code() } else { legacy::UNDATED_LOSS_REASON });
-    let due = all
-        .last()
-        .and_then(|last| last.due.iter().flatten().rfind(|due| !last.made_up.contains(*due)));
+/// Returns the command for the last of these runs.
+fn advice_on_last_run(lost: &LostRuns) -> Advice {
+    let last = open_loss(lost).map(|loss| Loss { count: 1, ..loss });
 
-    let jobs = BTreeSet::from_iter(all.iter().map(|it| &*it.job));
-    let mut covered = every.iter().filter(|it| jobs.len() > 1 || jobs.contains(&*it.job));
-    let has_intended = covered.any(LostRuns::is_intended);
-
-    let losses = Losses {
-        jobs,
-        has_intended,
-        may_be_dropped: may_be_dropped(all, every),
-        reasons: reasons.collect(),
-        count,
-        due: due.map(|it| &**it),
-        is_uncertain: all.iter().any(|it| it.is_uncertain),
-    };
+    let mut losses = Losses::default();
+    last.iter().for_each(|loss| losses.add(&lost.job, loss));
     advice::repeat(&losses, Command::on_evidence("explain"))
 }
 

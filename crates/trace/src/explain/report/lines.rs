@@ -15,11 +15,17 @@ pub(crate) enum Form {
 pub(crate) struct Line {
     pub(crate) text: String,
     pub(crate) remedy: Option<Advice>,
+    /// Whether it counts lost runs, so that its remedy repeats them.
+    pub(super) is_of_losses: bool,
 }
 
 impl Line {
     pub(super) fn new(text: impl Into<String>) -> Line {
-        Line { text: text.into(), remedy: None }
+        Line { text: text.into(), remedy: None, is_of_losses: false }
+    }
+
+    pub(super) fn of_losses(text: String, remedy: Option<Advice>) -> Line {
+        Line { text, remedy, is_of_losses: true }
     }
 
     pub(super) fn with_remedy(self, remedy: impl Into<Option<Advice>>) -> Line {
@@ -38,15 +44,17 @@ pub(super) fn remove_repeated_remedies<'l>(lines: impl Iterator<Item = &'l mut L
 
 /// Prints each remedy below its line, and indented further.
 pub(super) fn as_text(lines: &[Line], target: &Target) -> String {
-    let print = |Line { text, remedy }: &Line| match remedy.as_ref().map(|it| it.text(target)) {
-        Some(remedy) if text.is_empty() => format!("Do: {remedy}"),
-        Some(remedy) => {
-            let indent = text.len() - text.trim_start_matches(' ').len();
-            format!("{text}\n{:indent$}  Do: {remedy}", "")
-        }
-        None => text.clone(),
-    };
-    Vec::from_iter(lines.iter().map(print)).join("\n")
+    let mut rows = Vec::new();
+    for Line { text, remedy, .. } in lines {
+        let indent = match text.is_empty() {
+            true => 0,
+            false => text.len() - text.trim_start_matches(' ').len() + 2,
+        };
+
+        rows.extend((!text.is_empty()).then(|| text.clone()));
+        rows.extend(remedy.as_ref().map(|it| format!("{:indent$}Do: {}", "", it.text(target))));
+    }
+    rows.join("\n")
 }
 
 /// Joins remedies into one paragraph.

@@ -1,111 +1,170 @@
-//! The first part of a report: the verdict, and each present problem with its remedy.
+//! The first part of a report: the verdict, and each present problem with its remedy. The judge
+//! has chosen those, and this module only words them.
 
-use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
-use super::finding::Finding;
-use super::lines::{Form, Line, remove_repeated_remedies};
-use super::remedies::ask_status;
+use hustings::observer::ConditionKind::{self, JobFailing, JobGaveUp, JobMissed, WorkFailing};
+
+use super::health::is_of_jobs;
+use super::lines::{Form, Line};
 use super::review::Review;
 use super::signs::describe_condition;
-use super::words::grouped;
-use crate::OrderBy;
-use crate::advice::{self, Advice, Case, Situation};
-use crate::explain::diagnosis::{Cause, Fault};
+use super::words::short_list;
+use crate::explain::diagnosis::Cause;
 use crate::explain::timeline::Reported;
-use hustings::internal::conditions::ConditionKind::{
-    self, DiskAdmissionImpossible, DiskNotAdmitted, JobFailing, JobGaveUp, JobMissed, JobOverdue,
-    JobPaused, JobRetrying, LeadsWithoutWork, NoLeader, NoQuorum, WaitsForMembers, WorkFailing,
-};
-
-pub(super) const ASKS_EACH: &str = ", which asks each member what is wrong.";
+use crate::judge::{Entry, ProblemKind};
 
 impl Review {
-    /// A remedy follows the last of the lines that share it.
     pub(super) fn present_lines(&self, form: Form) -> Vec<Line> {
-        let Review { cluster, group, state, facts, .. } = self;
-        let (mut verdict, mut remedy, mut reports) = (String::new(), None, Vec::new());
-        let time = if let Some(at) = self.outside {
-            verdict += "UNKNOWN: that time is outside the evidence";
-            format!("at {at}")
-        } else if let Some(at) = self.replaced_at {
-            verdict = format!("REPLACED: a newer cluster of this name has run since {at} UTC");
-            format!("until {}", state.at)
-        } else {
-            _ = state.summarize(&mut verdict);
-            remedy = state.advice();
-            reports.extend(state.newest_reports().into_values());
-            format!("at the end of the evidence, {}", state.at)
+        let facts = &self.facts;
+        let entries = match self.is_about_the_present() {
+            true => self.state.judgement.entries(),
+            false => Vec::new(),
         };
-        let verdict = format!("{cluster}/{group} {time} UTC\n{verdict}.");
+        let (of_losses, others): (Vec<_>, Vec<_>) = entries.iter().partition(|it| is_of_losses(it));
 
-        reports.order_by_key(|it| (!it.is(NoQuorum) && !it.is(NoLeader), Reverse(it.severity)));
-        let (of_losses, others): (Vec<_>, Vec<_>) =
-            reports.into_iter().partition(|it| it.is(JobGaveUp) || it.is(JobMissed));
-
-        let mut lines = vec![Line::new(verdict).with_remedy(remedy)];
+        let mut lines = vec![self.verdict_lines()];
         lines.extend(facts.voters.lines(form));
-        lines.extend(self.entries(others, form));
-        lines.extend(facts.links.lines(form).into_iter().filter(|_| facts.links.is_present));
-        lines.extend(facts.jobs.lines(form));
-        lines.extend(self.entries(of_losses, form));
-        if let Some(mut lost) = facts.lost.clone().filter(|_| form == Form::Short) {
-            // Each leader records only the losses of its own terms.
-            lost.text.extend(self.silence.is_some().then_some(" Missing journals may have more."));
-            lines.push(lost);
+        lines.extend(others.into_iter().flat_map(|entry| self.entry_lines(entry, form)));
+        if facts.links.is_present && (form == Form::Full || !self.explains_broken_links()) {
+            lines.extend(facts.links.lines(form));
         }
 
-        // Only a leader takes an order about a job, and a recovery forgets the lost runs.
-        let holds = |kind: ConditionKind| state.conditions.contains_key(kind.code());
-        if state.leader.is_none() && (holds(NoQuorum) || holds(DiskAdmissionImpossible)) {
-            for line in &mut lines {
-                line.remedy.take_if(|remedy| remedy.suggests("job retry"));
+        let mut jobs = facts.jobs.lines(form);
+        let mut lost = Vec::from_iter(self.lost_line(form));
+
+        // A condition's remedy covers the past losses too. And only a leader takes an order.
+        if !of_losses.is_empty() || self.state.leader.is_none() {
+            for line in jobs.iter_mut().chain(&mut lost).filter(|line| line.is_of_losses) {
+                line.remedy = None;
             }
         }
-        remove_repeated_remedies(lines.iter_mut().rev());
+        lines.extend(jobs);
+        lines.extend(of_losses.into_iter().flat_map(|entry| self.entry_lines(entry, form)));
+        lines.extend(lost);
         lines
     }
 
-    /// Returns one entry for the conditions that have the same remedy.
-    fn entries(&self, reports: Vec<&Reported>, form: Form) -> Vec<Line> {
-        let state = &self.state;
-        let name = |it: &&Reported| {
-            let alike = state.reported.iter().filter(|other| other.code == it.code);
-            let severity = alike.map(|it| it.severity).max().unwrap_or(it.severity);
-            state.locate(&it.code, &format!("{} ({})", it.code, severity.code()))
-        };
-        let message = |it: &&Reported| {
-            let text = describe_condition(it, state.at, state.at);
-            let is_own =
-                it.affected() == &*state.conditions[&it.code] || it.code.starts_with("job_");
-            let own = text.strip_prefix(&format!("{} reports: ", it.node)).filter(|_| is_own);
-            own.unwrap_or(&text).to_owned()
-        };
-
-        let entry = |group: &[&Reported]| {
-            let new = group.iter().filter(|it| form == Form::Full || !self.has_details_of(it));
-            let mut messages = Vec::from_iter(new.map(message));
-            let kind = ConditionKind::from_code(&group[0].code).filter(|_| messages.is_empty());
-            messages.extend(kind.map(|it| it.words().to_owned()));
-            let names = Vec::from_iter(group.iter().map(name)).join(", ");
-            Line::new(format!("{names}: {}.", messages.join("; ")))
-                .with_remedy(self.remedy_of(group[0], form))
-        };
-        let per_line = if form == Form::Full { 1 } else { usize::MAX };
-        let groups = grouped(reports, |it| self.remedy_of(it, form));
-        groups.iter().flat_map(|group| group.chunks(per_line)).map(entry).collect()
+    /// Whether the judge has a remedy for a problem that decides the verdict.
+    pub(super) fn has_present_remedy(&self) -> bool {
+        let mut problems = self.state.judgement.problems.iter();
+        self.is_about_the_present()
+            && problems.any(|it| it.severity.is_some() && it.remedy.is_some())
     }
 
-    /// Whether another condition, the cause, the failing jobs or the lost runs say more.
+    fn is_about_the_present(&self) -> bool {
+        self.outside.is_none() && self.replaced_at.is_none()
+    }
+
+    /// Returns the heading and the verdict.
+    fn verdict_lines(&self) -> Line {
+        let Review { cluster, group, state, .. } = self;
+
+        if let Some(at) = self.outside {
+            let verdict = "UNKNOWN: that time is outside the evidence";
+            return Line::new(format!("{cluster}/{group} at {at} UTC\n{verdict}."));
+        }
+        if let Some(at) = self.replaced_at {
+            let verdict = format!("REPLACED: a newer cluster of this name has run since {at} UTC");
+            return Line::new(format!("{cluster}/{group} until {} UTC\n{verdict}.", state.at));
+        }
+
+        let mut text = format!("{cluster}/{group} at the end of the evidence, {} UTC\n", state.at);
+        _ = state.summarize(&mut text);
+        Line::new(text + ".").with_remedy(state.advice())
+    }
+
+    /// Whether the table of voters or a condition's message has said the same.
+    fn explains_broken_links(&self) -> bool {
+        self.state.leader.is_none() && !self.state.reported.is_empty()
+    }
+
+    fn lost_line(&self, form: Form) -> Option<Line> {
+        if form == Form::Full {
+            return None;
+        }
+
+        // Each leader records only the losses of its own terms.
+        let mut lost = self.facts.lost.clone()?;
+        if self.silence.is_some() {
+            lost.text += " Missing journals may have more.";
+        }
+        Some(lost)
+    }
+
+    /// Returns a line for each condition of the entry, or in the short form one for all. The last
+    /// has the remedy. An absent member has no line here, but a row among the voters.
+    fn entry_lines(&self, entry: &Entry<'_>, form: Form) -> Vec<Line> {
+        let newest = self.state.newest_reports();
+        let mut conditions = Vec::<&Reported>::new();
+        for report in entry.problems.iter().filter_map(|problem| problem.report.as_ref()) {
+            if conditions.iter().all(|known| *known.code != *report.kind) {
+                conditions.extend(newest.get(&*report.kind));
+            }
+        }
+
+        let mut lines = match form {
+            Form::Full => Vec::from_iter(conditions.iter().map(|it| self.describe(&[it], &[it]))),
+            Form::Short if conditions.is_empty() => Vec::new(),
+            Form::Short => {
+                vec![self.describe(&conditions, &self.worth_quoting(entry, &conditions))]
+            }
+        };
+        lines.extend(unwritten_journals(entry));
+
+        if lines.is_empty() {
+            lines.push(Line::new(""));
+        }
+        if let Some(last) = lines.last_mut() {
+            last.remedy = entry.remedy.cloned();
+        }
+        lines
+    }
+
+    /// Leaves out the conditions that follow from another, or of which another line says more.
+    fn worth_quoting<'r>(&self, entry: &Entry<'_>, all: &[&'r Reported]) -> Vec<&'r Reported> {
+        let roots = BTreeSet::from_iter(entry.described().into_iter().map(|it| it.kind.code()));
+        let own = all.iter().copied().filter(|it| roots.contains(&*it.code));
+        own.filter(|condition| !self.has_details_of(condition)).collect()
+    }
+
+    /// `no_quorum (page) on a, job_overdue (page) on a: MESSAGE.`
+    fn describe(&self, conditions: &[&Reported], quoted: &[&Reported]) -> Line {
+        let names = Vec::from_iter(conditions.iter().map(|it| self.name_of(it)));
+
+        let mut messages = Vec::from_iter(quoted.iter().map(|it| self.message_of(it)));
+        if messages.is_empty() {
+            let kind = ConditionKind::from_code(&conditions[0].code);
+            messages.extend(kind.map(|kind| kind.words().to_owned()));
+        }
+        Line::new(format!("{}: {}.", names.join(", "), messages.join("; ")))
+    }
+
+    fn name_of(&self, condition: &Reported) -> String {
+        let alike = self.state.reported.iter().filter(|other| other.code == condition.code);
+        let severity = alike.map(|it| it.severity).max().unwrap_or(condition.severity);
+        self.state.locate(&condition.code, &format!("{} ({})", condition.code, severity.code()))
+    }
+
+    /// Names the reporter only if the condition's name leaves it open.
+    fn message_of(&self, condition: &Reported) -> String {
+        let state = &self.state;
+        let is_only_reporter = condition.affected() == &*state.conditions[&condition.code];
+        let names_reporter = !is_only_reporter && !is_of_jobs(&condition.code);
+        describe_condition(condition, names_reporter, state.at, state.at)
+    }
+
+    /// Whether the cause, the failing jobs or the lost runs say more.
     fn has_details_of(&self, condition: &Reported) -> bool {
-        let (problems, mut jobs) = (&self.state.jobs, condition.jobs().iter());
+        let problems = &self.state.jobs;
+        let mut jobs = condition.jobs().iter();
+
         match ConditionKind::from_code(&condition.code) {
             Some(WorkFailing) => {
-                self.present_cause().is_some_and(|it| it.cause == Cause::WorkFailed)
+                let cause = self.verdict.causes.first();
+                cause.is_some_and(|it| !it.is_past && it.cause == Cause::WorkFailed)
             }
-            _ if condition.jobs().is_empty() => {
-                self.state.root_of(condition).code != condition.code
-            }
+            _ if condition.jobs().is_empty() => false,
             Some(JobFailing) => {
                 jobs.all(|job| problems.failures.get(job).is_some_and(|it| it.cleared.is_none()))
             }
@@ -116,51 +175,15 @@ impl Review {
             _ => false,
         }
     }
+}
 
-    /// Prefers the more exact remedy of a fact or of the cause to the condition's general one.
-    fn remedy_of(&self, condition: &Reported, form: Form) -> Advice {
-        let (root, facts) = (self.state.root_of(condition), &self.facts);
-        let cause = self.present_cause();
-        let advice = |fault: &Fault| Finding::of(fault, self.state.at).advice;
-        let absent = facts.voters.remedy.clone().filter(|_| self.state.leader.is_none());
-        let exact = match ConditionKind::from_code(&root.code) {
-            Some(JobGaveUp | JobMissed) if form == Form::Full => {
-                let mut rows = facts.jobs.lines(form).into_iter();
-                rows.rfind(|it| it.text.starts_with("    Lost: ") && it.remedy.is_some())
-                    .and_then(|it| it.remedy)
-            }
-            Some(JobGaveUp | JobMissed) => facts.lost.as_ref().and_then(|it| it.remedy.clone()),
-            Some(JobPaused) => facts.jobs.remedy.clone(),
-            Some(NoLeader | NoQuorum | WaitsForMembers) => absent.or(cause.map(advice)),
-            Some(JobOverdue) if self.state.leader.is_none() => absent.or(cause.map(advice)),
-            Some(DiskNotAdmitted) => absent,
-            Some(WorkFailing) if cause.is_none() && self.has_recovered() => {
-                let case = Case::Recovered;
-                Some(advice::remedy(&Situation { case, ..Situation::new(WorkFailing, []) }))
-            }
-            Some(JobFailing | JobRetrying | WorkFailing) => {
-                cause.filter(|it| it.cause == Cause::WorkFailed).map(advice)
-            }
-            Some(LeadsWithoutWork) => cause.map(advice),
-            _ => None,
-        };
-        let wait = root.jobs().iter().find_map(|job| facts.wait_of(job));
-        exact.or_else(|| self.state.remedy_for(root, wait)).unwrap_or_else(|| ask_status(ASKS_EACH))
-    }
+fn is_of_losses(entry: &Entry<'_>) -> bool {
+    entry.problems.iter().all(|problem| matches!(problem.condition(), Some(JobGaveUp | JobMissed)))
+}
 
-    /// Whether each report of `work_failing` quotes the error of a job that has succeeded since.
-    fn has_recovered(&self) -> bool {
-        let is_over = |report: &Reported| {
-            let text = report.details.as_ref().map_or("", |it| &it.text);
-            let attempts = self.state.jobs.failures.values().map(|failure| &failure.attempt);
-            let mut quoted =
-                attempts.filter(|it| it.error.as_deref().is_some_and(|error| text.contains(error)));
-            quoted.clone().next().is_some() && quoted.all(|it| self.facts.has_succeeded(&it.job))
-        };
-        self.state.reported.iter().filter(|it| it.is(WorkFailing)).all(is_over)
-    }
-
-    fn present_cause(&self) -> Option<&Fault> {
-        self.verdict.causes.first().filter(|it| !it.is_past && it.cause.is_finding())
-    }
+fn unwritten_journals(entry: &Entry<'_>) -> Option<Line> {
+    let problems = entry.problems.iter().filter(|it| it.kind == ProblemKind::JournalUnwritten);
+    let text = &problems.clone().next()?.text;
+    let nodes = short_list(problems.filter_map(|problem| problem.node.as_ref()));
+    Some(Line::new(format!("On {nodes}, {text}.")))
 }

@@ -19,7 +19,7 @@ const ADD_VOTER: &str = "add a third voter, which can be a witness: with two, st
     stops the work.";
 const SHORTEN_DOWNTIME: &str = "restart one member at a time, and wait for its `/ready/work` \
     before the next.";
-pub(super) const FINISH_REQUESTS_SOONER: &str = "to shorten a handover's wait for open requests, \
+const FINISH_REQUESTS_SOONER: &str = "to shorten a handover's wait for open requests, \
     lower `Requests::finish_within`, which cuts off longer ones, and end long streams when their \
     guard's `lost` returns.";
 const SHORTEN_SET_UP: &str = "find out what the set-up waits for, and shorten it. \
@@ -118,7 +118,9 @@ impl Fault {
         let members = list(&self.members);
         let roll_back = if self.is_past { "" } else { advice::ROLL_BACK };
         let words = match &self.remedy {
-            Remedy::General if self.cause == Cause::RestartLoop => return self.with_pause(general),
+            Remedy::General if self.cause == Cause::RestartLoop => {
+                return self.with_suspects(general);
+            }
             Remedy::General => {
                 let check = self.doubts.first().and_then(Doubt::describe_check);
                 let check = check.map(|check| match &*self.members {
@@ -158,7 +160,8 @@ impl Fault {
                  times its longest step.{roll_back}"
             ),
             Remedy::FindKiller => {
-                return self.with_pause(advice::find_killer(&members) + roll_back);
+                let members = self.members.iter().map(|node| &**node).collect();
+                return self.with_suspects(advice::find_killer(&members) + roll_back);
             }
             Remedy::StopCopies(node) => format!(
                 "stop every process of {node}, and start one at the address that the other \
@@ -185,7 +188,6 @@ impl Fault {
             ),
             Remedy::CheckTransport => CHECK_TRANSPORT.to_owned(),
             Remedy::Of(kind, nodes) => return table_advice(*kind, nodes),
-            Remedy::OfLeader(kind) => return self.advice_on_leader(*kind),
             Remedy::FindRestarter(count) => format!(
                 "find out what stops each leader: {count} in a row were shut down, and no \
                  follower. Look for a liveness probe that fails while the work runs."
@@ -199,25 +201,14 @@ impl Fault {
     }
 
     /// A job that was running at each of several deaths may be their cause.
-    fn with_pause(&self, advice: Advice) -> Advice {
-        let is_repeated = self.cause == Cause::RestartLoop
-            || matches!(&self.signs[0], Sign::WorkFailed(runs) if runs.count > 1);
-        let suspect = self.signs.iter().find_map(|sign| match sign {
-            Sign::JobsRunning { suspect, .. } if is_repeated && !self.is_past => Some(suspect),
-            _ => None,
-        });
-
-        match suspect {
-            Some(job) => advice + advice::pause_killer(job.as_deref()),
-            None => advice,
+    fn with_suspects(&self, advice: Advice) -> Advice {
+        for sign in &self.signs {
+            if let (Sign::JobsRunning { suspects, .. }, false) = (sign, self.is_past) {
+                return advice
+                    + advice::name_suspects(&suspects.iter().map(|job| &**job).collect());
+            }
         }
-    }
-
-    /// Returns the remedy of a condition, for a fault of the present leader alone.
-    fn advice_on_leader(&self, kind: ConditionKind) -> Advice {
-        let leader = self.members.first().map(|it| &**it);
-        let case = Case::FailsOnlyOnLeader;
-        advice::remedy(&Situation { leader, case, ..situation(kind, &self.members) })
+        advice
     }
 
     /// Whether its advice is only a way to find the cause.
@@ -258,7 +249,7 @@ pub(crate) fn table_advice(kind: ConditionKind, nodes: &[Name]) -> Advice {
     advice::remedy(&situation(kind, nodes))
 }
 
-pub(super) fn undrain(node: Option<&Name>) -> Advice {
+fn undrain(node: Option<&Name>) -> Advice {
     let case = Case::Standby(node.map(|it| &**it));
     advice::remedy(&Situation { case, ..Situation::new(ConditionKind::LeadsWithoutWork, []) })
 }

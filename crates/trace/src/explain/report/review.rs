@@ -21,6 +21,8 @@ use crate::explain::timeline::history::History;
 use crate::explain::timeline::{CLOCK_ERROR, Gap, Moment, Outage, SILENCE_MAX, Work, iso, spoken};
 use crate::{Name, printable};
 
+const NOTHING_TO_DO: &str = "Do: nothing.";
+
 /// A group's health and a diagnosis of one incident. `Display` prints it as `hustings why` does.
 #[derive(Debug, Clone)]
 #[non_exhaustive]
@@ -209,7 +211,7 @@ impl<'h> Reviewer<'h> {
                 let mut verdict = Verdict::of(history, episode);
                 let around =
                     verdict.look_around(history, &self.episodes, episode, review.is_newest);
-                verdict.look_at_leaders(history, episode, &self.state);
+                verdict.look_at_leaders(history, episode);
                 (verdict, around)
             });
             (review.verdict, review.around) = known.clone();
@@ -398,11 +400,42 @@ impl Review {
         self.gap.as_ref().filter(|_| !is_start).map(|gap| format!("Gap: {}.", gap.length()))
     }
 
-    /// Returns a short report: the verdict, the present problems, the gap, the causes and the
-    /// winning vote. Each list is summarized, with a count.
+    /// Returns a short report: the [summary](Review::summary), and then the remedies.
     #[must_use]
     pub fn brief(&self) -> String {
-        self.text(Form::Short)
+        format!("{}\n{}", self.summary(), self.remedies()).trim_end().to_owned()
+    }
+
+    /// Returns the verdict, the present problems, the gap, the causes and the winning vote. Each
+    /// list is summarized, with a count.
+    #[must_use]
+    pub fn summary(&self) -> String {
+        let facts = self.lines(Form::Short).into_iter().map(|line| line.text);
+        let mut rows = Vec::from_iter(facts.filter(|text| !text.is_empty()));
+        if self.explanation.is_none() {
+            return rows.join("\n");
+        }
+
+        // The vote says nothing about a fault of the work, or about a later problem.
+        let is_of_work = self.verdict.causes.first().is_some_and(Fault::is_of_work);
+        let is_past = self.is_earlier || (self.is_routine() && self.has_present_remedy());
+        if !is_of_work && !is_past {
+            rows.extend(self.winning_vote.iter().map(|vote| format!("{vote}.")));
+        }
+        rows.extend(self.notes());
+        rows.extend(self.period.summary(&self.target));
+        rows.join("\n")
+    }
+
+    /// Returns a line `Do:` for each remedy of the summary, those for the present first.
+    #[must_use]
+    pub fn remedies(&self) -> String {
+        if self.is_nothing_to_do() && self.replaced_at.is_none() {
+            return NOTHING_TO_DO.to_owned();
+        }
+
+        let remedies = self.lines(Form::Short).into_iter().filter_map(|line| line.remedy);
+        Vec::from_iter(remedies.map(|it| format!("Do: {}", it.text(&self.target)))).join("\n")
     }
 
     /// Returns the line with the group's status, without its details.
@@ -422,31 +455,26 @@ impl Review {
         self.verdict.all().all(Fault::is_routine) && self.around.dropped.is_empty()
     }
 
-    /// Prints the lines, and adds the vote, the notes and the other incidents.
-    fn text(&self, form: Form) -> String {
-        let mut lines = vec![as_text(&self.lines(form), &self.target)];
-        if self.is_nothing_to_do() && self.replaced_at.is_none() {
-            lines.push("Do: nothing.".to_owned());
-        }
-        let Some(explanation) = &self.explanation else { return lines.join("\n") };
+    fn notes(&self) -> impl Iterator<Item = String> {
+        let notes = self.explanation.iter().flat_map(|explanation| &explanation.notes);
+        let new = notes.filter(|note| Some(*note) != self.repeated_note.as_ref());
+        new.map(|note| format!("Note: {note}."))
+    }
 
-        let notes = explanation.notes.iter().filter(|it| Some(*it) != self.repeated_note.as_ref());
-        let notes = notes.map(|note| format!("Note: {note}."));
-        let has_story = !explanation.story.is_empty();
-        if form == Form::Full {
-            lines.extend(notes.chain(self.period.lines(&self.target)));
-            lines.extend(has_story.then(|| format!("\n{}", self.timeline(explanation))));
-        } else {
-            // The vote says nothing about a fault of the work.
-            let is_of_work = self.verdict.causes.first().is_some_and(Fault::is_of_work);
-            let vote = self.winning_vote.iter().filter(|_| !self.is_earlier && !is_of_work);
-            lines.extend(
-                vote.map(|vote| format!("{vote}."))
-                    .chain(notes)
-                    .chain(self.period.summary(&self.target)),
-            );
+    /// Prints each line with its remedy, and adds the notes, the other incidents and the timeline.
+    fn in_full(&self) -> String {
+        let mut rows = vec![as_text(&self.lines(Form::Full), &self.target)];
+        if self.is_nothing_to_do() && self.replaced_at.is_none() {
+            rows.push(NOTHING_TO_DO.to_owned());
         }
-        lines.join("\n")
+
+        if let Some(explanation) = &self.explanation {
+            rows.extend(self.notes().chain(self.period.lines(&self.target)));
+            if !explanation.story.is_empty() {
+                rows.push(format!("\n{}", self.timeline(explanation)));
+            }
+        }
+        rows.join("\n")
     }
 
     fn timeline(&self, explanation: &Explanation) -> String {
@@ -503,6 +531,6 @@ impl Review {
 
 impl fmt::Display for Review {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.text(Form::Full))
+        f.write_str(&self.in_full())
     }
 }

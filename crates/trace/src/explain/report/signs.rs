@@ -96,7 +96,7 @@ impl Sign {
             Sign::StartFailed { node, error } => {
                 format!("{node} could not start: {}", printable(error))
             }
-            Sign::Condition(condition, end) => describe_condition(condition, *end, now),
+            Sign::Condition(condition, end) => describe_condition(condition, true, *end, now),
             Sign::RunsLost(series) => describe_losses(series, now),
             Sign::ShutdownUnfinished { node, back } => format!(
                 "{node} began to shut down, but did not record the end of that{}",
@@ -252,20 +252,27 @@ impl Doubt {
     }
 }
 
-pub(super) fn describe_condition(condition: &Reported, end: Moment, now: Moment) -> String {
+pub(super) fn describe_condition(
+    condition: &Reported,
+    names_reporter: bool,
+    end: Moment,
+    now: Moment,
+) -> String {
     let Reported { code, node, from, until, .. } = condition;
-    let kind = ConditionKind::from_code(code);
-    match &condition.details {
+
+    let message = match &condition.details {
         Some(details) if condition.is(ConditionKind::WorkSilent) => {
             let lasted = spoken(until.unwrap_or(end).since(*from));
             let work = describe_work(&details.jobs);
-            format!("{work} on {node} reported no progress for {lasted} after {}", from.shown(now))
+            let began = from.shown(now);
+            return format!("{work} on {node} reported no progress for {lasted} after {began}");
         }
-        Some(details) => format!("{node} reports: {}", details.text),
-        None if condition.is_of_second_process => format!("{node} reports: {SECOND_PROCESS_WORDS}"),
-        None if condition.is_of_follower_disks => format!("{node} reports: {FOLLOWER_DISK_WORDS}"),
-        None => format!("{node} reports: {}", kind.map_or(plain(code), |it| it.words().into())),
-    }
+        Some(details) => details.text.to_string(),
+        None if condition.is_of_second_process => SECOND_PROCESS_WORDS.to_owned(),
+        None if condition.is_of_follower_disks => FOLLOWER_DISK_WORDS.to_owned(),
+        None => ConditionKind::from_code(code).map_or(plain(code), |kind| kind.words().into()),
+    };
+    if names_reporter { format!("{node} reports: {message}") } else { message }
 }
 
 pub(super) fn describe_handover(reason: &Reason) -> String {

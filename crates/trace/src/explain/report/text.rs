@@ -3,21 +3,20 @@
 use super::finding::Finding;
 use super::lines::{Form, Line, remove_repeated_remedies};
 use super::period::why_at;
-use super::present::ASKS_EACH;
-use super::remedies::ask_status;
+use super::remedies::{ask_status, table_advice};
 use super::review::Review;
 use super::words::{grouped, list};
-use crate::advice::Advice;
+use crate::advice::{Advice, members};
 use crate::explain::diagnosis::cause::Cause;
 use crate::explain::diagnosis::episode::OUTAGE_MIN;
 use crate::explain::diagnosis::fault::{Fault, Remedy};
-use crate::explain::diagnosis::health::Status;
 use crate::explain::diagnosis::idle_jobs::IdleJob;
 use crate::explain::diagnosis::sign::Sign;
 use crate::explain::timeline::lost_runs::LostRuns;
+use crate::judge::Status;
 use crate::moment::{Moment, spoken};
 use crate::sorting::OrderBy;
-use hustings::internal::conditions::pause_advice;
+use hustings::internal::conditions::{ConditionKind, pause_advice};
 
 const READ_LONGER: &str =
     "read a longer period: this one begins or ends in a loop that the journals have thinned.";
@@ -87,6 +86,11 @@ impl Review {
             return facts;
         }
 
+        // A start or a planned change does not help with a present problem.
+        if !in_full && self.is_newest && self.is_routine() && self.has_present_remedy() {
+            return facts;
+        }
+
         let mut lines = vec![Line::new(format!("\n{} {time} UTC", self.title(it.cause.cause)))];
         if let Some(gap) = self.gap_line() {
             lines.push(Line::new(gap));
@@ -117,6 +121,7 @@ impl Review {
             // Lost runs have their remedy in the jobs table, and ended records in the status line.
             // The short report has no line for an unknown cause, and so none for how to find it.
             let needs_none = fault.is_routine()
+                || (!fault.is_past && fault.is_judged_in_present() && self.has_present_remedy())
                 || fault.cause == Cause::JobLost
                 || fault.signs == [Sign::RecordsEnd]
                 || (!in_full && !fault.cause.is_finding() && fault.is_doubtful());
@@ -203,7 +208,10 @@ impl Review {
             Status::Unknown => {
                 Some(ask_status(": the evidence does not show whether all members run."))
             }
-            _ => Some(ask_status(ASKS_EACH)),
+            _ if !state.down.0.is_empty() => {
+                return Some(table_advice(ConditionKind::WorkAbsent, &state.down.nodes()));
+            }
+            _ => Some(members::ask_each()),
         };
         let of_work = state.work.advice().filter(|_| state.leader.is_some());
         of_work.or(check).or_else(|| self.missing_evidence.clone().map(Advice::new))

@@ -5,14 +5,12 @@ use std::fmt;
 
 use serde_json::{Value, json};
 
-use super::remedies::FINISH_REQUESTS_SOONER;
 use super::words::{grouped, named_jobs, short_list};
-use crate::advice::{self, Advice, Command};
+use crate::advice::{Advice, Command};
 use crate::explain::diagnosis::{DroppedWork, IdleJob, IdleReason, Refusal, WorkState, WorkStatus};
 use crate::explain::timeline::{
     Gap, History, Moment, Reason, RequestsState, Stretch, Work, iso, spoken,
 };
-use hustings::internal::conditions::REQUESTS_JOB;
 
 impl History {
     /// Returns a JSON array of the periods in which the work ran, did not run, or was unobserved.
@@ -59,15 +57,6 @@ impl WorkStatus {
 }
 
 impl Refusal {
-    pub(super) fn advice(&self) -> Option<Advice> {
-        match self.serving.state {
-            _ if self.serving.is_of_check() => Some(advice::repair_check()),
-            RequestsState::Paused => Some(advice::resume(Some(REQUESTS_JOB), false)),
-            RequestsState::Stopping => Some(FINISH_REQUESTS_SOONER.into()),
-            _ => None,
-        }
-    }
-
     fn to_json(&self) -> Value {
         json!({
             "state": self.serving.state.code(),

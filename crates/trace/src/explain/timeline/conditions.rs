@@ -10,7 +10,8 @@ use crate::event::Event;
 use crate::fact::Condition;
 use crate::moment::Moment;
 use crate::{Fact, Name, Role};
-use hustings::internal::conditions::{CAUSE_FOLLOWER_DISK, ConditionKind, Severity};
+use hustings::internal::conditions::{ConditionKind, Severity};
+use hustings::status::ConditionCause;
 
 /// The end of a condition that holds at the end of the evidence.
 const NEVER: Moment = Moment(u64::MAX);
@@ -142,7 +143,9 @@ fn severity(report: &Fact, code: &Name) -> Severity {
 
 fn is_of_follower_disks(report: &Fact, code: &Name) -> bool {
     match report {
-        Fact::Condition(details) => details.cause.as_deref() == Some(CAUSE_FOLLOWER_DISK),
+        Fact::Condition(details) => {
+            details.cause.as_deref() == Some(ConditionCause::FollowerDisk.code())
+        }
         // A leader's own disk is admitted, and a member's own disk always blocks a rollout.
         Fact::Alive(sign) => {
             (sign.role == Role::Leader || sign.minor_conditions.contains(code))

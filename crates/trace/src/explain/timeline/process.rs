@@ -8,7 +8,7 @@ use super::thinned::ThinnedLoop;
 use crate::event::Event;
 use crate::moment::Moment;
 use crate::{Fact, Name, Role};
-use hustings::internal::conditions::CAUSE_REPLACED_DISK;
+use hustings::status::ConditionCause;
 
 /// The longest gap in the records of a running, leaderless member that writes no signs of life. It
 /// still writes a summary once a minute.
@@ -145,7 +145,9 @@ impl Process {
             Fact::Alarm { alarm, .. } if Problem::of(alarm) == Problem::Amnesiac => {
                 self.has_lost_disk = true;
             }
-            Fact::Condition(it) if it.cause.as_deref() == Some(CAUSE_REPLACED_DISK) => {
+            Fact::Condition(it)
+                if it.cause.as_deref() == Some(ConditionCause::ReplacedDisk.code()) =>
+            {
                 self.has_lost_disk = true;
                 self.has_replaced_disk = true;
             }

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use super::conditions::{Finding, REPORT_EVERY};
+use crate::observe::codes::ConditionCause;
 use crate::observe::conditions::{CertificateReport, ConditionKind};
 use crate::observe::gauges::DriverGauges;
 
@@ -27,7 +28,7 @@ impl Certificates {
     pub(super) fn findings(&self) -> impl Iterator<Item = Finding> {
         let CertificateReport { rejected, expiring, has_expired } =
             self.report.as_deref().cloned().unwrap_or_default();
-        let cause = has_expired.then_some("expired");
+        let cause = has_expired.then_some(ConditionCause::Expired);
         let findings = [
             (ConditionKind::CertificateRejected, rejected, None, REPORT_EVERY),
             (ConditionKind::CertificateExpiring, expiring, cause, EXPIRY_REPORT_EVERY),

@@ -6,6 +6,8 @@ use std::time::Duration;
 
 use tokio::sync::watch;
 
+use crate::member::work::running::Circumstances;
+use crate::observe::codes::ConditionCause;
 use crate::observe::conditions::{
     Condition, ConditionKind, ConditionNews, ConditionStage, PeerState,
 };
@@ -37,6 +39,7 @@ impl Finding {
             blocks_rollout: kind.blocks_rollout(),
             jobs: Vec::new(),
             blocked_jobs: Vec::new(),
+            in_progress: Vec::new(),
             cause: None,
             links: Vec::new(),
         };
@@ -65,8 +68,16 @@ impl Finding {
         Finding { condition: Condition { detail, ..self.condition }, ..self }
     }
 
-    pub(super) fn with_cause(self, cause: Option<&'static str>) -> Finding {
+    pub(super) fn with_cause(self, cause: Option<ConditionCause>) -> Finding {
         Finding { condition: Condition { cause, ..self.condition }, ..self }
+    }
+
+    /// Adds what the member saw when its work failed or fell silent.
+    pub(super) fn amid(mut self, circumstances: &Circumstances) -> Finding {
+        self.condition.cause = circumstances.cause;
+        self.condition.in_progress.clone_from(&circumstances.in_progress);
+        self.condition.jobs.extend_from_slice(&circumstances.jobs);
+        self
     }
 
     pub(super) fn about_jobs(self, jobs: Vec<String>, blocked_jobs: Vec<String>) -> Finding {

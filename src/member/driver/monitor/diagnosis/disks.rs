@@ -4,7 +4,7 @@
 
 use super::conditions::Finding;
 use crate::member::driver::peers::{Admission, Peers, other_members};
-use crate::observe::conditions::table::{CAUSE_FOLLOWER_DISK, CAUSE_REPLACED_DISK};
+use crate::observe::codes::ConditionCause;
 use crate::observe::conditions::{ConditionKind, PeerCause};
 use crate::raft::node::Node;
 use crate::raft::types::{NodeId, Time};
@@ -20,7 +20,7 @@ pub(super) fn finding(now: Time, node: &Node, peers: &Peers) -> Option<Finding> 
         Admission::Pending => finding.after(node.timing().election_timeout_max * 2),
         Admission::Replaced => {
             let detail = "another disk of this member was admitted in its place".to_owned();
-            finding.with_cause(Some(CAUSE_REPLACED_DISK)).with_detail(detail)
+            finding.with_cause(Some(ConditionCause::ReplacedDisk)).with_detail(detail)
         }
     };
 
@@ -68,5 +68,5 @@ fn of_second_processes(now: Time, node: &Node, peers: &Peers) -> Option<Finding>
 fn about_followers(peers: &Peers, names: &[&NodeId]) -> Finding {
     let states = names.iter().map(|name| peers.state_with(name, PeerCause::Answers));
     let finding = Finding::new(ConditionKind::DiskNotAdmitted).about(states.collect());
-    finding.with_cause(Some(CAUSE_FOLLOWER_DISK))
+    finding.with_cause(Some(ConditionCause::FollowerDisk))
 }

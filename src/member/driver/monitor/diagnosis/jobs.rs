@@ -12,12 +12,10 @@ use self::overdue::Overdue;
 use super::conditions::Finding;
 use super::details::shortened;
 use crate::host::clock::Clock;
-use crate::member::work::running::RunningWork;
+use crate::member::work::running::{Circumstances, FailedRun, RunningWork};
 use crate::observe::conditions::ConditionKind;
 use crate::observe::gauges::{JobProblem, JobSummary, StoredTable};
-use crate::observe::job_table::{
-    BACKOFF_MAX, ClockFault, Entry, Loss, Outcome, Reason, WallTime, is_table,
-};
+use crate::observe::job_table::{ClockFault, Entry, Loss, Outcome, Reason, WallTime, is_table};
 use crate::raft::node::Node;
 use crate::raft::record::RecordId;
 use crate::raft::types::{Term, Time};
@@ -32,9 +30,6 @@ const MISMATCH_GRACE: Duration = Duration::from_secs(30);
 const RETRYING_FROM: u32 = 3;
 /// A longer pause is reported, so that it is not forgotten.
 const PAUSE_GRACE: Duration = Duration::from_hours(1);
-/// A failing scheduled run can fail the whole work, in order to move to another member. A failure
-/// this soon after a failed attempt counts as such a move, which may wait for the longest backoff.
-const MOVE_AFTER_FAILURE: Duration = BACKOFF_MAX.saturating_add(Duration::from_secs(30));
 /// The log interval is long, because these conditions can last for days.
 const REPORT_EVERY: Duration = Duration::from_hours(1);
 /// Each new detail is logged and journaled, so one about the same jobs is kept for this long.
@@ -55,6 +50,8 @@ pub(super) struct Jobs {
     ignored: Mismatch,
     /// There are scheduled jobs, none has failed in two runs in a row, and no continuous job fails.
     pub(super) only_single_runs_failed: bool,
+    /// Set if the jobs of `job_failing` have timed out here while the client was blocked.
+    block: Option<Box<Circumstances>>,
     /// Whether `job_overdue` is minor, because it lists only jobs that the scheduler delays.
     pub(super) is_overdue_minor: bool,
 }
@@ -132,12 +129,29 @@ impl Jobs {
                 ConditionKind::JobUndeclared => self.undeclared.since,
                 _ => None,
             };
-            Finding::new(*kind)
+            let finding = Finding::new(*kind)
                 .since(since)
                 .about_jobs(jobs.clone(), blocked.clone())
                 .with_detail(detail.clone())
-                .on_change_or_every(REPORT_EVERY)
+                .on_change_or_every(REPORT_EVERY);
+
+            match &self.block {
+                Some(block) if *kind == ConditionKind::JobFailing => finding.amid(block),
+                _ => finding,
+            }
         })
+    }
+
+    /// Whether a job's failure has failed the work, and that job has succeeded or recovered since.
+    pub(super) fn has_recovered_from(&self, failed: &FailedRun) -> bool {
+        let [job] = &failed.circumstances.jobs[..] else { return false };
+        let Some(entry) = self.summary.table().and_then(|table| table.jobs.get(job)) else {
+            return false;
+        };
+
+        // The table may not have the failure yet.
+        let is_newer = Term(entry.term) > failed.term || entry.outcome == Some(Outcome::Succeeded);
+        is_newer && entry.failures == 0 && entry.error.is_none()
     }
 
     /// Names the jobs that this member declares and its leader lacks, as in `job backup`.
@@ -207,12 +221,7 @@ impl Jobs {
 
         let undeclared = self.undeclared_jobs(work);
         let ignored = self.ignored_orders(date);
-        if self.undeclared.has_lasted(&undeclared, now, node) {
-            problems.extend(self.describe(ConditionKind::JobUndeclared, &undeclared, date));
-        }
-        if self.ignored.has_lasted(&ignored, now, node) {
-            problems.extend(self.describe(ConditionKind::JobOrderIgnored, &ignored, date));
-        }
+        problems.extend(self.mismatches(&undeclared, &ignored, now, date, node));
 
         // No event follows a dropped job list or an ended backoff, so scan at every check.
         let has_ordered_run = self.summary.declared().any(|(_, entry)| entry.ordered.is_some());
@@ -225,12 +234,66 @@ impl Jobs {
             date => Check::Date { at: now + CHECK_INTERVAL, date },
         };
 
-        let has_changed = problems != self.summary.problems || was_minor != self.is_overdue_minor;
+        let block = self.block_behind(&problems, work);
+        let has_changed = problems != self.summary.problems
+            || was_minor != self.is_overdue_minor
+            || block != self.block;
+        self.block = block;
         self.summary.problems = problems;
         self.summary.scanned_at = Some((now, date));
         work.jobs().clone_from(&self.summary);
 
         self.update_failure_severity(work) || has_changed
+    }
+
+    /// Returns the problems of a leader that lacks jobs or ignores orders.
+    fn mismatches(
+        &mut self,
+        undeclared: &[Affected],
+        ignored: &[Affected],
+        now: Time,
+        date: WallTime,
+        node: &Node,
+    ) -> Vec<JobProblem> {
+        // A leader that is drained, a witness or without an application starts no job, whichever it
+        // declares. It hands over to any member that is willing, so only such a member can tell.
+        if !self.leader_runs_jobs() && !node.willingness().is_willing() {
+            self.undeclared = Mismatch::default();
+            self.ignored = Mismatch::default();
+            return Vec::new();
+        }
+
+        let mut problems = Vec::new();
+        if self.undeclared.has_lasted(undeclared, now, node) {
+            problems.extend(self.describe(ConditionKind::JobUndeclared, undeclared, date));
+        }
+        if self.ignored.has_lasted(ignored, now, node) {
+            problems.extend(self.describe(ConditionKind::JobOrderIgnored, ignored, date));
+        }
+        problems
+    }
+
+    fn leader_runs_jobs(&self) -> bool {
+        self.summary.runs().any(|run| Some(Term(run.term)) >= self.summary.leader_term)
+    }
+
+    /// Returns the block of the client in which every failing job has last timed out.
+    fn block_behind(
+        &self,
+        problems: &[JobProblem],
+        work: &RunningWork,
+    ) -> Option<Box<Circumstances>> {
+        let failing = problems.iter().find(|it| it.kind == ConditionKind::JobFailing)?;
+
+        let mut block = None;
+        for job in &failing.jobs {
+            // Another leader may have seen a later failure of another kind.
+            if self.summary.table()?.jobs.get(job)?.outcome == Some(Outcome::Failed) {
+                return None;
+            }
+            block = Some(work.block_of(job)?);
+        }
+        block.map(Box::new)
     }
 
     /// Updates `only_single_runs_failed`, and returns whether it has changed.
@@ -317,8 +380,7 @@ impl Jobs {
     fn undeclared_jobs(&self, work: &RunningWork) -> Vec<Affected> {
         // A leader without any jobs leaves the table as it is. A scheduled job then becomes
         // overdue, but a continuous one only fails to start in this term.
-        let leader_term = self.summary.leader_term;
-        let runs_jobs = self.summary.runs().any(|run| Some(Term(run.term)) >= leader_term);
+        let runs_jobs = self.leader_runs_jobs();
 
         let mut own = work.own_jobs();
         for (name, entry) in self.summary.declared() {
@@ -440,11 +502,8 @@ fn has_moved_for_a_run(jobs: &JobSummary, work: &RunningWork) -> bool {
         return false;
     }
 
-    let own = work.own_attempts();
-    let scheduled = jobs.declared().filter(|(_, entry)| entry.next.is_some());
-    scheduled
-        .filter_map(|(name, _)| own.get(name)?.failed.as_ref())
-        .any(|(at, _)| failure.at.since(*at) < MOVE_AFTER_FAILURE)
+    let mut scheduled = jobs.declared().filter(|(_, entry)| entry.next.is_some());
+    scheduled.any(|(name, _)| failure.circumstances.jobs.contains(name))
 }
 
 /// The attempts of an unsuccessful run that have failed, timed out or crashed.

@@ -6,9 +6,11 @@ use std::time::Duration;
 
 use crate::member::driver::peers::ROUND_TRIPS_MAX;
 use crate::member::work::running::RunningWork;
+use crate::observe::codes::ApplicationCode;
 use crate::observe::conditions::{
     Condition, ConditionKind, ConditionNews, ConditionStage, PeerCause, PeerState,
 };
+use crate::observe::gauges::DriverGauges;
 use crate::observe::journal;
 use crate::observe::reports::{self, ALIVE_INTERVAL, Alive, MemberReport, Progress, Report};
 use crate::raft::config::Config;
@@ -135,8 +137,9 @@ impl Reports {
         now: Time,
         node: &Node,
         peers: Vec<String>,
+        barred: Vec<String>,
         work: &RunningWork,
-        has_custom_transport: bool,
+        gauges: &DriverGauges,
     ) -> MemberReport {
         let is_working = node.role() == Role::Leader && node.working() == Some(node.term());
         let led = (node.role() == Role::Leader).then_some((node.term(), now));
@@ -165,7 +168,10 @@ impl Reports {
             peers,
             conditions: self.conditions.iter().map(|it| it.kind.code().into()).collect(),
             minor_conditions: self.conditions.iter().filter_map(code_if_minor).collect(),
-            has_custom_transport: has_custom_transport.then_some(true),
+            cannot_vote: barred,
+            declares_no_job: declares_no_job(work),
+            journal_error: gauges.journal_error(),
+            has_custom_transport: gauges.has_custom_transport().then_some(true),
             settings: Vec::new(),
             continuous_jobs: (continuous_jobs > 0).then_some(continuous_jobs as u64),
             requests: requests.map(|state| state.code().into()),
@@ -210,18 +216,35 @@ pub(crate) fn report(at: Time, node: &Node, content: Report) -> MemberReport {
     }
 }
 
+fn declares_no_job(work: &RunningWork) -> bool {
+    let has_table = work.jobs().stored.is_some();
+    has_table
+        && work.own_jobs().is_empty()
+        && work.summary().application == Some(ApplicationCode::Ready)
+}
+
 fn condition_report(now: Time, condition: &Condition, holds: bool) -> reports::Condition {
+    // The count of campaigns is not reported again as it grows, so it would be wrong when read.
+    let text = match condition.kind {
+        ConditionKind::NoLeader | ConditionKind::NoQuorum => {
+            Condition { detail: String::new(), ..condition.clone() }.to_string()
+        }
+        _ => condition.to_string(),
+    };
+
     reports::Condition {
         kind: condition.kind.code().into(),
         holds,
         peers: condition.peers.iter().map(cause_word).collect(),
-        text: condition.to_string(),
+        text,
         severity: Some(condition.severity.code().into()),
         blocks_rollout: condition.blocks_rollout,
         lasted: Some(whole_millis(now.since(condition.since))),
-        cause: condition.cause.map(Into::into),
+        cause: condition.cause.map(|cause| cause.code().into()),
         jobs: condition.jobs.clone(),
         blocked_jobs: condition.blocked_jobs.clone(),
+        in_progress: condition.in_progress.clone(),
+        links: condition.links.iter().map(|(from, to)| format!("{from}={to}")).collect(),
         clocks_ahead_ms: condition.peers.iter().filter_map(clock_word).collect(),
     }
 }
@@ -266,6 +289,7 @@ fn is_same(one: &Condition, other: &Condition) -> bool {
     one.kind == other.kind
         && (one.severity, one.blocks_rollout) == (other.severity, other.blocks_rollout)
         && (&one.jobs, &one.blocked_jobs) == (&other.jobs, &other.blocked_jobs)
+        && (one.cause, &one.in_progress) == (other.cause, &other.in_progress)
         && causes(one) == causes(other)
         && (is_measured || one.detail == other.detail)
 }
@@ -292,6 +316,7 @@ mod tests {
             blocks_rollout: true,
             jobs: Vec::new(),
             blocked_jobs: Vec::new(),
+            in_progress: Vec::new(),
             cause: None,
         };
 

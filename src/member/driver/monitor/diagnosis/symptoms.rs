@@ -14,9 +14,9 @@ use crate::member::driver::monitor::stalls;
 use crate::member::driver::peers::{Peers, judged_timeout};
 use crate::member::driver::policy::bootstrap::Bootstrap;
 use crate::member::driver::standby::NoWork;
-use crate::member::work::running::ApplicationFault;
+use crate::member::work::running::{ApplicationFault, Circumstances, FailedRun};
+use crate::observe::codes::ConditionCause;
 use crate::observe::conditions::{ConditionKind, PeerCause, PeerState, Severity};
-use crate::observe::work_state::WorkFailure;
 use crate::raft::config::{TOLERANCE_MAX, Timing};
 use crate::raft::event::{Alarm, Event, EventKind, Outcome};
 use crate::raft::node::Node;
@@ -50,10 +50,12 @@ pub(super) struct Symptoms {
     /// Since when this node has led without running work, and why.
     idle: Option<(Time, NoWork)>,
     work_stalled_since: Option<Time>,
+    /// The circumstances of that stall.
+    pub(super) stall: Option<Box<Circumstances>>,
     /// Campaigns of this node since a leader was known.
     campaigns: u64,
     /// While the work keeps failing: its last failure, and how long a leader must last to end that.
-    pub(super) failing: Option<(WorkFailure, Duration)>,
+    pub(super) failing: Option<Box<(FailedRun, Duration)>>,
     /// Why the standby command or socket client of `hustings run` could not take over the work.
     pub(super) application: Option<ApplicationFault>,
     /// Work that runs on although it was cancelled, or as a ticket, a runtime that is only blocked.
@@ -183,15 +185,17 @@ impl Symptoms {
         findings.extend(self.idleness(node));
         findings.extend(self.failing_work());
         if let Some(fault) = &self.application {
-            let cause = matches!(fault, ApplicationFault::SocketLost).then_some("socket_lost");
+            let cause =
+                matches!(fault, ApplicationFault::SocketLost).then_some(ConditionCause::SocketLost);
             findings.push(Finding::new(fault.kind()).with_detail(fault.detail()).with_cause(cause));
         }
         if let Some((_, detail)) = &self.stuck {
             let finding = Finding::new(ConditionKind::WorkStuck).with_detail(detail.clone());
             findings.push(finding.on_change_or_every(REPORT_EVERY));
         }
-        if self.work_stalled_since.is_some() {
-            findings.push(Finding::new(ConditionKind::WorkStalled).since(self.work_stalled_since));
+        if let Some(stall) = &self.stall {
+            let finding = Finding::new(ConditionKind::WorkStalled).since(self.work_stalled_since);
+            findings.push(finding.amid(stall));
         }
 
         // An anomaly is an unexpected message from a peer: of another cluster, for another node, or
@@ -235,11 +239,11 @@ impl Symptoms {
     }
 
     fn failing_work(&self) -> Option<Finding> {
-        let (failure, recovery) = self.failing.as_ref()?;
+        let (FailedRun { failure, circumstances, .. }, recovery) = self.failing.as_deref()?;
         let seconds = recovery.as_secs_f64().ceil();
         let detail =
             format!("last failure: {failure}; ends when one leader has lasted {seconds} s");
-        Some(Finding::new(ConditionKind::WorkFailing).with_detail(detail))
+        Some(Finding::new(ConditionKind::WorkFailing).with_detail(detail).amid(circumstances))
     }
 
     /// Returns `LeadsWithoutWork`. It has a grace period, unless the work has finished.
@@ -249,15 +253,18 @@ impl Symptoms {
             NoWork::Finished => Duration::ZERO,
             _ => (node.timing().election_timeout_max * 2).max(Duration::from_secs(1)),
         };
-        let detail = match why {
-            NoWork::Standby(standby) => format!(
-                "it is {standby}, and no other member can take over. Start or undrain a member that runs work"
+        let (cause, detail) = match why {
+            NoWork::Standby(standby) => (
+                Some(ConditionCause::Standby),
+                format!("it is {standby}, and no other member can take over"),
             ),
-            NoWork::Finished => "the work has finished".to_owned(),
-            NoWork::Unwanted => String::new(),
+            NoWork::Finished => {
+                (Some(ConditionCause::Finished), "the work has finished".to_owned())
+            }
+            NoWork::Unwanted => (None, String::new()),
         };
 
-        let finding = Finding::new(ConditionKind::LeadsWithoutWork);
+        let finding = Finding::new(ConditionKind::LeadsWithoutWork).with_cause(cause);
         Some(finding.since(Some(since)).after(grace).with_detail(detail))
     }
 

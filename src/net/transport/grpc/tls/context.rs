@@ -263,17 +263,18 @@ fn describe(error: &rustls::Error) -> String {
     use rustls::Error::{AlertReceived, InvalidCertificate, InvalidMessage};
     let known = match error {
         InvalidCertificate(CertificateError::Expired | CertificateError::ExpiredContext { .. }) => {
-            "the certificate has expired"
+            "its certificate has expired"
         }
         InvalidCertificate(
             CertificateError::NotValidYet | CertificateError::NotValidYetContext { .. },
-        ) => "the certificate is not valid yet, or a clock is wrong",
-        InvalidCertificate(CertificateError::UnknownIssuer) => {
-            "the certificate is signed by an unknown CA"
+        ) => "its certificate is not valid yet, or a clock is wrong",
+        // A new CA often has the name of the former one, so that only the signature differs.
+        InvalidCertificate(CertificateError::UnknownIssuer | CertificateError::BadSignature) => {
+            "its certificate is signed by an unknown CA"
         }
         InvalidCertificate(other) => {
             let Some(reason) = explain_unnamed(other) else { return error.to_string() };
-            return format!("the certificate is refused: {reason}");
+            return format!("its certificate is refused: {reason}");
         }
         AlertReceived(AlertDescription::CertificateExpired) => {
             "it refuses the certificate of this node, which has expired"

@@ -132,7 +132,7 @@ fn outputs(seed: u64) -> (String, Vec<Value>) {
         }
     }
 
-    let survey = Survey { groups: [("demo/main".into(), group)].into(), unanswered: Vec::new() };
+    let survey = Survey { groups: [("demo/main".into(), group)].into(), ..Survey::default() };
     let (mut text, mut json) = (Vec::new(), Vec::new());
     print(&survey, false, &mut text).and(print_json(&survey, &mut json)).expect("memory");
     let json = serde_json::Deserializer::from_slice(&json).into_iter().map(|it| it.expect("JSON"));

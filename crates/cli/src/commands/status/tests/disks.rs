@@ -46,7 +46,7 @@ fn group(statuses: impl IntoIterator<Item = Value>) -> Group {
 fn status_of(statuses: impl IntoIterator<Item = Value>) -> String {
     let groups = [("demo/main".to_owned(), group(statuses))].into();
     let mut out = Vec::new();
-    crate::commands::status::print(&Survey { groups, unanswered: Vec::new() }, false, &mut out)
+    crate::commands::status::print(&Survey { groups, ..Survey::default() }, false, &mut out)
         .expect("it is written");
     String::from_utf8(out).expect("text")
 }

@@ -39,7 +39,7 @@ pub(super) fn survey(change: impl Fn(&mut Value)) -> Survey {
         group.reached_at.insert(status.node.clone(), format!("127.0.0.1:730{n}"));
         group.statuses.insert(status.node.clone(), status);
     }
-    Survey { groups: [("demo/main".to_owned(), group)].into(), unanswered: Vec::new() }
+    Survey { groups: [("demo/main".to_owned(), group)].into(), ..Survey::default() }
 }
 
 pub(super) fn job(name: &str) -> Value {

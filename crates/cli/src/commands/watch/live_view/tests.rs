@@ -38,7 +38,7 @@ fn survey_of(leader: &str, term: u64) -> Survey {
         group.statuses.insert(name(node), status(node, leader, term));
     }
     group.unreachable.insert(name("c"), ("c:7300".to_owned(), CallError::Refused));
-    Survey { groups: [("demo/main".to_owned(), group)].into(), unanswered: Vec::new() }
+    Survey { groups: [("demo/main".to_owned(), group)].into(), ..Survey::default() }
 }
 
 fn view() -> (LiveView, Sender<Update>, UnboundedReceiver<AdminRequest>) {

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use serde_json::json;
 
 use super::{Line, Row, Table, when};
+use crate::explain::diagnosis::job_records::JobWait;
 use crate::explain::diagnosis::{Health, RepeatedRun, Status, WorkState};
 use crate::explain::report::words::{grouped, short_list};
 use crate::explain::timeline::codes::JobOutcome;
@@ -26,7 +27,7 @@ struct Job<'h> {
     /// Whether that success is known only from a summary of omitted records, and so came earlier.
     is_success_thinned: bool,
     /// What the present leader last recorded, unless an attempt has ended since.
-    wait: Option<Wait<'h>>,
+    wait: Option<&'h JobWait>,
     /// Whether a condition says that it waits for its previous run.
     is_blocked: bool,
     /// The state that a condition gives it.
@@ -37,7 +38,7 @@ struct Job<'h> {
 
 /// A job's state at the end of the evidence: the first of these that applies.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum State {
+enum State {
     Undeclared,
     Paused,
     Failed,
@@ -53,16 +54,10 @@ pub(super) enum State {
     NoResult,
 }
 
-struct Wait<'h> {
-    at: Moment,
-    code: &'h Name,
-    until: Option<&'h str>,
-}
-
 /// Also returns the short form of the lost runs, and the number of continuous jobs that no record
 /// names. `from` is the beginning of the incident.
 pub(super) fn table(history: &History, state: &Health, from: Moment) -> (Table, Option<Line>, u64) {
-    let mut jobs = replay(history, state);
+    let mut jobs = recorded(state);
     add_problems(&mut jobs, state);
 
     let may_be_continuous =
@@ -75,13 +70,10 @@ pub(super) fn table(history: &History, state: &Health, from: Moment) -> (Table, 
     let mut summary = state.jobs.summarize_failures(title.clone(), is_declared, from, state.at);
     summary.extend(summarize_undeclared(history, &jobs));
 
-    let paused = &state.jobs.paused;
-    let remedy = state.advice_on_pauses(&Vec::from_iter(paused));
     let held = jobs.iter().filter_map(|(name, job)| Some((*name, job.hold(name, state)?)));
     for group in grouped(held, |(_, hold)| hold.clone()) {
-        let (names, (first, hold)) = (short_list(group.iter().map(|(name, _)| name)), &group[0]);
-        let remedy = remedy.clone().filter(|_| paused.contains(*first));
-        summary.push(Line::new(format!("  {names}  {hold}")).with_remedy(remedy));
+        let names = short_list(group.iter().map(|(name, _)| name));
+        summary.push(Line::new(format!("  {names}  {}", group[0].1)));
     }
 
     // The jobs in trouble come first.
@@ -89,12 +81,13 @@ pub(super) fn table(history: &History, state: &Health, from: Moment) -> (Table, 
         Vec::from_iter(jobs.iter().map(|(name, job)| job.row(name, history, state, from)));
     rows.order_by_key(|row| {
         let has_remedy = row.details.iter().any(|line| line.remedy.is_some());
+        let is_paused = state.jobs.paused.contains(&*row.cells[0]);
         let failure = state.jobs.failures.get(&*row.cells[0]);
         let is_failing = failure.is_some_and(|it| it.cleared.is_none());
-        (!has_remedy && row.remedy.is_none(), !is_failing, row.details.is_empty())
+        (!has_remedy && !is_paused, !is_failing, row.details.is_empty())
     });
     let lost = state.jobs.summarize_losses(|job| jobs[job].last_success, from);
-    (Table { remedy, ..Table::new(title, rows, summary) }, lost, unnamed)
+    (Table::new(title, rows, summary), lost, unnamed)
 }
 
 /// Counts the declared jobs by their state. A job that has not been due leaves no record.
@@ -173,46 +166,26 @@ fn add_problems<'h>(jobs: &mut BTreeMap<&'h Name, Job<'h>>, state: &'h Health) {
     }
 }
 
-fn replay<'h>(history: &'h History, state: &Health) -> BTreeMap<&'h Name, Job<'h>> {
+fn recorded(state: &Health) -> BTreeMap<&Name, Job<'_>> {
     let term = state.leader.as_ref().map(|(_, term)| *term);
-    let mut jobs = BTreeMap::<&Name, Job<'_>>::new();
 
-    for event in &history.events {
-        match &event.record.fact {
-            Fact::JobAttempt(attempt) => {
-                let job = jobs.entry(&attempt.job).or_default();
-                job.is_continuous = Some(attempt.due.is_none());
-                job.wait = None;
-                if attempt.has_succeeded() {
-                    (job.last_success, job.is_success_thinned) = (Some(event.at), false);
-                }
-            }
-            Fact::Thinned { jobs: omitted, .. } => {
-                for attempts in omitted.iter().filter(|attempts| attempts.succeeded > 0) {
-                    let job = jobs.entry(&attempts.job).or_default();
-                    (job.last_success, job.is_success_thinned) = (Some(event.at), true);
-                    job.is_continuous.get_or_insert(false);
-                }
-            }
-            Fact::JobWaiting { job, waits_for, until } if event.record.term == term => {
-                let wait = Wait { at: event.at, code: waits_for, until: until.as_deref() };
-                // The wait for a due time is the usual one, and its end is not recorded.
-                let is_usual = matches!(&**waits_for, "nothing" | "due_time");
-                jobs.entry(job).or_default().wait = (!is_usual).then_some(wait);
-            }
-            Fact::JobDeclared { job, schedule, .. } => {
-                let job = jobs.entry(job).or_default();
-                job.undeclared = schedule.is_none().then_some(event.at);
-                job.is_continuous = schedule.as_ref().map(|it| *it == "continuous");
-            }
-            _ => {}
-        }
+    let mut jobs = BTreeMap::new();
+    for (name, record) in &state.jobs.records {
+        let job = Job {
+            is_continuous: record.is_continuous,
+            undeclared: record.undeclared,
+            last_success: record.last_success,
+            is_success_thinned: record.is_success_thinned,
+            wait: record.wait_under(term),
+            ..Job::default()
+        };
+        jobs.insert(name, job);
     }
     jobs
 }
 
 impl State {
-    pub(super) fn code(self) -> &'static str {
+    fn code(self) -> &'static str {
         match self {
             State::Undeclared => "undeclared",
             State::Paused => "paused",
@@ -266,7 +239,7 @@ impl Job<'_> {
     fn hold(&self, name: &Name, state: &Health) -> Option<String> {
         match &self.wait {
             _ if state.jobs.paused.contains(name) => Some("paused".to_owned()),
-            Some(wait) => Some(format!("waits for: {}", plain(wait.code))),
+            Some(wait) => Some(format!("waits for: {}", plain(&wait.code))),
             None => (self.is_blocked && state.leader.is_some())
                 .then(|| "waits for: its previous run".to_owned()),
         }
@@ -282,8 +255,8 @@ impl Job<'_> {
 
         let is_paused = state.jobs.paused.contains(name);
         let wait = match (self.hold(name, state), &self.wait) {
-            (Some(hold), Some(Wait { at, until, .. })) if !is_paused => {
-                let until = until.map(|it| format!(", until {}", printable(it)));
+            (Some(hold), Some(JobWait { at, until, .. })) if !is_paused => {
+                let until = until.as_ref().map(|it| format!(", until {}", printable(it)));
                 format!("{hold}{} (as of {})", until.unwrap_or_default(), when(history, *at))
             }
             (Some(hold), _) => hold,
@@ -305,11 +278,10 @@ impl Job<'_> {
             "state": self.state(name, state).code(),
             "undeclared_since": self.undeclared.map(iso),
             "last_success": self.last_success.filter(|_| !self.is_success_thinned).map(iso),
-            "waits_for": self.wait.as_ref().map(|wait| &**wait.code),
-            "waits_until": self.wait.as_ref().and_then(|wait| wait.until),
+            "waits_for": self.wait.map(|wait| &*wait.code),
+            "waits_until": self.wait.and_then(|wait| wait.until.as_deref()),
         });
         Row {
-            remedy: state.advice_on_pauses(&[name]).filter(|_| is_paused),
             details: state.jobs.lines(
                 name,
                 (&self.repeated, &self.lost),

@@ -7,18 +7,16 @@ use serde_json::json;
 use super::changes::without_range;
 use super::links::Break;
 use super::{Line, Row, Table, when};
-use crate::advice::Advice;
 use crate::explain::diagnosis::health::Health;
-use crate::explain::report::remedies::undrain;
 use crate::explain::report::words::{grouped, short_list};
-use crate::explain::timeline::codes::Problem;
 use crate::explain::timeline::history::History;
 use crate::explain::timeline::process::SILENCE_MAX;
+use crate::judge::Voters;
 use crate::moment::{Moment, iso};
 use crate::name::plain;
 use crate::{Fact, Name, Peer, printable};
 use hustings::internal::conditions::ConditionKind::{
-    DiskNotAdmitted, FollowersDisconnected, NotAMember, StorageFailed, UnknownNode,
+    DiskNotAdmitted, NotAMember, StorageFailed, UnknownNode,
 };
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -35,9 +33,6 @@ struct Member<'h> {
     /// `None` if the evidence does not show when that began.
     since: Option<Moment>,
     note: String,
-    remedy: Option<Advice>,
-    /// Something answers at its address, so its silence does not show that it is down.
-    may_run: bool,
 }
 
 /// Also lists the nodes that are no voters, if they have recorded anything since `from`.
@@ -50,66 +45,21 @@ pub(super) fn table(
     let voters = history.members.voters(state.at);
     let mut members = Vec::from_iter(voters.iter().map(|node| Member::of(history, node, breaks)));
 
-    // A second process does not take the vote from the member whose name it has.
-    let reported = state.reported.iter().filter(|it| !it.is_of_second_process);
-
-    let mut able = 0; // The voters that run, can vote and are in contact.
     for member in members.iter_mut().filter(|it| it.presence == Presence::Running) {
-        let mut own = reported.clone().filter(|it| it.affected().contains(member.node));
-        let bars_voting = [DiskNotAdmitted, StorageFailed, NotAMember];
-        if let Some(condition) = own.find(|it| bars_voting.iter().any(|kind| it.is(*kind))) {
-            member.note = format!("cannot vote: {}", plain(&condition.code));
-        } else if state.leader.is_none() && history.refuses_for_storage(member.node, from, state.at)
-        {
-            member.note = "cannot vote: storage error".to_owned();
-        } else if state.leader.is_none()
-            && history.refuses_for_replaced_disk(member.node, from, state.at)
-        {
-            // Release 0.1.6 and earlier raise no condition, and no leader is left to do so.
-            member.note = format!("cannot vote: {}", plain(DiskNotAdmitted.code()));
-        } else if let Some(end) = long_quarantine(history, state, member.node) {
-            member.note = format!("cannot vote until {}: restart quarantine", when(history, end));
-        } else if !state.missing.contains(member.node) {
-            able += 1;
-        } else if member.note.is_empty() {
+        if let Some(obstacle) = voting_obstacle(history, state, member.node, from) {
+            member.note = obstacle;
+        } else if member.note.is_empty() && state.missing.contains(member.node) {
             member.note = "out of contact, so it is no spare".to_owned();
-        }
-
-        if state.drained.contains(member.node) && member.note.is_empty() {
+        } else if member.note.is_empty() && state.drained.contains(member.node) {
             "drained".clone_into(&mut member.note);
-            member.remedy = state.work.needs_action().then(|| undrain(state.drained.first()));
         }
     }
 
-    // The evidence may begin after the leader's report that names the follower.
-    if reported.clone().any(|it| it.affected().is_empty()) {
-        able = usize::saturating_sub(able, 1);
+    for node in history.members.nodes().filter(|node| !voters.contains(*node)) {
+        if history.members.processes(node).iter().any(|process| process.last >= from) {
+            members.push(Member::without_vote(history, node, breaks));
+        }
     }
-
-    let needed = voters.len() / 2 + 1;
-    let mut title = format!("Voters: {}", voters.len());
-    if voters.len() != 1 {
-        title += &format!(", needed {needed}");
-    }
-    // The records do not have each follower's connections, from which `status` counts.
-    let is_counted = !state.conditions.contains_key(FollowersDisconnected.code());
-    if state.leader.is_some() && is_counted && voters.len() != 1 {
-        title += &format!(", spare {}", usize::saturating_sub(able, needed));
-    }
-    if (voters.len(), able) == (2, 2) {
-        title += ". Stopping either stops the work; a third voter would be spare";
-    }
-
-    let is_down = |it: &&Member<'_>| match it.presence {
-        Presence::Silent => state.missing.contains(it.node) && !it.may_run,
-        presence => presence == Presence::Stopped,
-    };
-    let down = Vec::from_iter(members.iter().filter(is_down).map(|it| it.node.clone()));
-
-    let is_recent = |node: &&Name| history.members.processes(node).iter().any(|it| it.last >= from);
-    let others = history.members.nodes().filter(|node| !voters.contains(*node)).filter(is_recent);
-    members.extend(others.map(|node| Member::without_vote(history, node, breaks)));
-
     for (node, at) in non_members(history, from) {
         if members.iter().all(|member| member.node != node) {
             let note = format!("it sent requests at {}", when(history, at));
@@ -117,30 +67,69 @@ pub(super) fn table(
         }
     }
 
-    let remedy = state.advice_on_absent(&down, able >= needed).filter(|_| !down.is_empty());
-    members
-        .iter_mut()
-        .filter(|it| down.contains(it.node))
-        .for_each(|it| it.remedy.clone_from(&remedy));
+    let title = title(&state.judgement.voters);
+    let summary = summary(history, &title, &members);
+    Table::new(title, members.iter().map(|member| member.row(history)).collect(), summary)
+}
 
+fn title(voters: &Voters) -> String {
+    let Voters { count, needed, able, spare, .. } = voters;
+    if *count == 1 {
+        return "Voters: 1".to_owned();
+    }
+
+    let mut title = format!("Voters: {count}, needed {needed}");
+    if let Some(spare) = spare {
+        title += &format!(", spare {spare}");
+    }
+    if (*count, *able) == (2, 2) {
+        title += ". Stopping either stops the work; a third voter would be spare";
+    }
+    title
+}
+
+/// Returns the title, and one line for the members that are unwell in the same way.
+fn summary(history: &History, title: &str, members: &[Member<'_>]) -> Vec<Line> {
     let unwell =
         members.iter().filter(|it| it.presence != Presence::Running || !it.note.is_empty());
-    let mut summary = vec![Line::new(&title)];
+
+    let mut lines = vec![Line::new(title)];
     for group in grouped(unwell, |it| (it.presence, without_range(&it.note))) {
         let Some(last) = group.iter().max_by_key(|it| it.since) else { continue };
-        let Row { mut cells, remedy, .. } = last.row(history);
+        let mut cells = last.row(history).cells;
         cells[0] = short_list(group.iter().map(|it| it.node));
         without_range(&last.note).clone_into(&mut cells[3]);
         cells.retain(|cell| !cell.is_empty());
-        summary.push(Line::new(format!("  {}", cells.join("  "))).with_remedy(remedy));
+        lines.push(Line::new(format!("  {}", cells.join("  "))));
     }
-    let rows = members.iter().map(|member| member.row(history)).collect();
-    Table { remedy, ..Table::new(title, rows, summary) }
+    lines
+}
+
+/// Says why a member that runs grants no vote. `from` is the beginning of the incident.
+fn voting_obstacle(history: &History, state: &Health, node: &Name, from: Moment) -> Option<String> {
+    // A second process does not take the vote from the member whose name it has.
+    let reported = state.reported.iter().filter(|it| !it.is_of_second_process);
+    let mut own = reported.filter(|it| it.affected().contains(node));
+    let bars_voting = [DiskNotAdmitted, StorageFailed, NotAMember];
+    if let Some(condition) = own.find(|it| bars_voting.iter().any(|kind| it.is(*kind))) {
+        return Some(format!("cannot vote: {}", plain(&condition.code)));
+    }
+
+    // Without a leader, a member's refusals of votes show its state.
+    if state.leader.is_none() && history.refuses_for_storage(node, from, state.at) {
+        return Some("cannot vote: storage error".to_owned());
+    }
+    if state.leader.is_none() && history.refuses_for_replaced_disk(node, from, state.at) {
+        return Some(format!("cannot vote: {}", plain(DiskNotAdmitted.code())));
+    }
+
+    let end = long_quarantine(history, state, node)?;
+    Some(format!("cannot vote until {}: restart quarantine", when(history, end)))
 }
 
 impl<'h> Member<'h> {
     fn new(node: &'h Name, presence: Presence, since: Option<Moment>, note: String) -> Member<'h> {
-        Member { node, presence, since, note, remedy: None, may_run: false }
+        Member { node, presence, since, note }
     }
 
     fn of(history: &History, node: &'h Name, breaks: &[Break<'h>]) -> Member<'h> {
@@ -194,8 +183,7 @@ impl<'h> Member<'h> {
 
     /// Describes a member that has no records, and that another does not reach.
     fn without_records(history: &History, missed: &Break<'h>) -> Member<'h> {
-        use Problem::{Closed, NoRoute, Refused, Silent, Unreachable, Unresolved};
-        let Break { peer, problem, .. } = missed;
+        let peer = missed.peer;
 
         // A journal omits the repeats of a request for up to a minute.
         if let Some(at) = missed.peer_asked.filter(|at| history.span().1.since(*at) < SILENCE_MAX) {
@@ -204,10 +192,8 @@ impl<'h> Member<'h> {
             return Member::new(peer, Presence::Running, None, note);
         }
 
-        let may_run =
-            !matches!(problem, Closed | NoRoute | Refused | Silent | Unreachable | Unresolved);
         let note = format!("or earlier; {}", missed.report());
-        Member { may_run, ..Member::new(peer, Presence::Silent, Some(missed.from), note) }
+        Member::new(peer, Presence::Silent, Some(missed.from), note)
     }
 
     fn without_vote(history: &History, node: &'h Name, breaks: &[Break<'h>]) -> Member<'h> {
@@ -223,7 +209,7 @@ impl<'h> Member<'h> {
     }
 
     fn row(&self, history: &History) -> Row {
-        let Member { node, presence, since, note, remedy, .. } = self;
+        let Member { node, presence, since, note } = self;
         let time = since.map(|at| format!("since {}", when(history, at))).unwrap_or_default();
         let cells = vec![node.to_string(), presence.code().replace('_', " "), time, note.clone()];
         let json = json!({
@@ -232,7 +218,7 @@ impl<'h> Member<'h> {
             "since": since.map(iso),
             "note": (!note.is_empty()).then_some(note),
         });
-        Row { remedy: remedy.clone(), ..Row::new(cells, json) }
+        Row::new(cells, json)
     }
 }
 
