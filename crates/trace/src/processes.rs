@@ -59,11 +59,21 @@ pub(super) struct Process {
     pub(super) offset: Option<i128>,
     pub(super) pending: VecDeque<PendingVote>,
     environment: Option<Name>,
-    /// For each bootstrap hash seen: the hash, the identity in that cluster, and the wall times of
-    /// its first and last record. Several only if spans do not distinguish processes.
-    bootstraps: Vec<(u64, Arc<Who>, u64, u64)>,
+    /// One for each bootstrap hash seen. Several only if spans do not distinguish processes.
+    bootstraps: Vec<Bootstrap>,
     /// The buffered records.
     waiting: Vec<Record>,
+}
+
+/// A process's part in one cluster.
+#[derive(Debug)]
+struct Bootstrap {
+    hash: u64,
+    /// Its identity in that cluster.
+    who: Arc<Who>,
+    /// The wall times of its first and last record; `u64::MAX` and 0 while it has none.
+    first: u64,
+    last: u64,
 }
 
 impl Processes {
@@ -92,22 +102,22 @@ impl Processes {
 
     fn switch_to(&mut self, (mut who, hash, resource): (Who, u64, Resource)) {
         who.start = legacy::process_id(who.start).map(|start| self.canonical_id(start));
-        let (hash, (instance, environment)) = (self.canonical_id(hash), resource);
-        let instance = instance.filter(|_| who.start.is_none());
+        let hash = self.canonical_id(hash);
+        let (instance, environment) = resource;
+        let instance = if who.start.is_none() { instance } else { None };
 
         let at = *self.known.entry((who, instance)).or_insert_with_key(|(who, _)| {
-            let (who, offset, pending) = (Arc::new(who.clone()), None, VecDeque::new());
-            let (bootstraps, waiting) = (Vec::new(), Vec::new());
-            self.processes.push(Process { who, offset, pending, environment, bootstraps, waiting });
+            self.processes.push(Process::new(who.clone(), environment));
             self.processes.len() - 1
         });
 
         // A hash that is new for this process assigns it to a cluster.
-        let mut bootstrap = self.processes[at].bootstraps.iter().position(|known| known.0 == hash);
+        let mut bootstrap = self.processes[at].bootstraps.iter().position(|it| it.hash == hash);
         if bootstrap.is_none() && hash != 0 {
             let who = self.in_cluster(at, hash);
-            bootstrap = Some(self.processes[at].bootstraps.len());
-            self.processes[at].bootstraps.push((hash, who, u64::MAX, 0)); // An empty time range.
+            let bootstraps = &mut self.processes[at].bootstraps;
+            bootstrap = Some(bootstraps.len());
+            bootstraps.push(Bootstrap { hash, who, first: u64::MAX, last: 0 });
         }
         self.current = (at, bootstrap);
     }
@@ -116,11 +126,13 @@ impl Processes {
     fn canonical_id(&mut self, id: u64) -> u64 {
         let slack = if id >> f64::MANTISSA_DIGITS == 0 { 0 } else { ROUNDING_MAX };
         let known = self.ids.range(id - slack..=id.saturating_add(slack)).next().copied();
-        self.ids.extend(known.is_none().then_some(id));
+        if known.is_none() {
+            self.ids.insert(id);
+        }
         known.unwrap_or(id)
     }
 
-    /// Returns the process's identity in the cluster with `hash`, and adds that cluster if it is new.
+    /// Returns the process's identity in the cluster with `hash`, which it adds if that is new.
     fn in_cluster(&mut self, process: usize, hash: u64) -> Arc<Who> {
         let Process { who, environment, .. } = &self.processes[process];
         let clusters = self.clusters.entry((who.cluster.clone(), who.group.clone())).or_default();
@@ -145,7 +157,7 @@ impl Processes {
     /// Builds a record of the selected process.
     pub(super) fn record(&self, wall: Option<u64>, fact: Fact, source: Source) -> Record {
         let process = &self.processes[self.current.0];
-        let who = Arc::clone(self.current.1.map_or(&process.who, |at| &process.bootstraps[at].1));
+        let who = Arc::clone(self.current.1.map_or(&process.who, |at| &process.bootstraps[at].who));
         Record { who, wall, local: None, sequence: None, term: None, state: None, fact, source }
     }
 
@@ -154,10 +166,12 @@ impl Processes {
         let (at, bootstrap) = self.current;
         let process = &mut self.processes[at];
         let is_timed = process.fill_wall_time(&mut record);
-        if let Some((.., first, last)) = bootstrap.map(|at| &mut process.bootstraps[at])
-            && let Some(wall) = record.wall.filter(|_| is_timed)
+        if is_timed
+            && let Some(bootstrap) = bootstrap.map(|at| &mut process.bootstraps[at])
+            && let Some(wall) = record.wall
         {
-            (*first, *last) = (wall.min(*first), wall.max(*last));
+            bootstrap.first = wall.min(bootstrap.first);
+            bootstrap.last = wall.max(bootstrap.last);
 
             // Spans without a start id may be of several processes, so their buffer has to wait.
             if !process.waiting.is_empty()
@@ -222,7 +236,7 @@ impl Processes {
         let is_same = |who: &Who| (&who.node, &who.group, &who.cluster) == (node, group, cluster);
         let mut before = earlier.iter().rev().filter(|process| is_same(&process.who));
         let bootstrap = before.find_map(|process| process.bootstraps.last());
-        self.in_cluster(at, bootstrap.map_or(0, |it| it.0))
+        self.in_cluster(at, bootstrap.map_or(0, |it| it.hash))
     }
 
     fn warn_once(&mut self, source: &Source, reason: &'static str, each: Each<'_>) {
@@ -280,6 +294,17 @@ impl Cluster {
 }
 
 impl Process {
+    fn new(who: Who, environment: Option<Name>) -> Process {
+        Process {
+            who: Arc::new(who),
+            offset: None,
+            pending: VecDeque::new(),
+            environment,
+            bootstraps: Vec::new(),
+            waiting: Vec::new(),
+        }
+    }
+
     /// Adds the wall time. Returns `false` if the record needs one and there is none yet.
     fn fill_wall_time(&self, record: &mut Record) -> bool {
         let wall = || u64::try_from(self.offset? + i128::from(record.local?)).ok();
@@ -289,14 +314,16 @@ impl Process {
 
     /// Returns the first bootstrap after `wall`, else the last; `None` if two overlap.
     fn bootstrap_after(&self, wall: u64) -> Option<&Arc<Who>> {
-        if let [(_, only, ..)] = &self.bootstraps[..] {
-            return Some(only);
+        if let [only] = &self.bootstraps[..] {
+            return Some(&only.who);
         }
-        let later = self.bootstraps.iter().filter(|(.., last)| *last >= wall);
-        let Some((_, who, _, until)) = later.clone().min_by_key(|(.., first, _)| *first) else {
-            return self.bootstraps.iter().max_by_key(|(.., last)| *last).map(|known| &known.1);
+
+        let later = self.bootstraps.iter().filter(|it| it.last >= wall);
+        let Some(next) = later.clone().min_by_key(|it| it.first) else {
+            return self.bootstraps.iter().max_by_key(|it| it.last).map(|it| &it.who);
         };
-        (later.filter(|(.., first, _)| first <= until).count() == 1).then_some(who)
+        let is_alone = later.filter(|it| it.first <= next.last).count() == 1;
+        is_alone.then_some(&next.who)
     }
 }
 
