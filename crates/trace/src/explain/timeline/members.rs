@@ -1,16 +1,17 @@
 //! Tracks each member's processes, stalls and drains, the voters, and the election timeout.
 
+mod contact;
+mod reading;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use super::codes::{Problem, Reason};
-use super::contact::tolerated_refusals;
-use super::process::{Process, SILENCE_MAX};
+use super::process::Process;
 use super::range_index::RangeIndex;
 use super::thinned::ThinnedLoop;
 use crate::event::Event;
 use crate::moment::Moment;
-use crate::{Fact, LogId, Name, Role, SignOfLife, legacy};
+use crate::{LogId, Name};
 
 /// The smallest election timeout, where the evidence shows none.
 pub(crate) const TIMEOUT_DEFAULT: Duration = Duration::from_millis(150);
@@ -69,177 +70,15 @@ impl Members {
     pub(crate) fn of(events: &[Event]) -> Members {
         let mut members = Members::default();
         for event in events.iter().filter(|event| event.has_process()) {
-            members.add_to_process(event);
-            members.apply(event);
-            members.thinned.extend(ThinnedLoop::of(event));
+            members.add(event);
         }
         members.thinned_index =
             RangeIndex::of(members.thinned.iter().map(|it| (it.from, it.until)));
         members.named.extend(members.processes.keys().cloned());
-        // Both passes need each process's last record, and the second needs the first's result.
-        events.iter().for_each(|event| members.apply_contact(event));
-        members.apply_refusals(events);
-        members.processes.values_mut().for_each(|processes| mark_missing_restarts(processes));
+
+        // This needs each process's last record, and so a pass of its own.
+        members.apply_views_of_peers(events);
         members
-    }
-
-    /// Marks a process as incomplete if a peer heard it well after its last record.
-    fn apply_contact(&mut self, event: &Event) {
-        let mut heard = |peer: &Name, at: Moment, within: Duration| {
-            if let Some(process) = self.process_mut(peer, at) {
-                process.is_incomplete |= process.is_overdue(at.before(within));
-                process.heard_at = process.heard_at.max(at.before(within));
-            }
-        };
-        match &event.record.fact {
-            Fact::PeerLost { peer, silent_for: Some(silent), .. } => {
-                heard(peer, event.at.before(*silent), Duration::ZERO);
-            }
-            Fact::Alive(sign) => {
-                let peers = sign.peers.iter().filter(|peer| peer.round_trip.is_some());
-                let peers = peers.filter(|peer| peer.in_contact == Some(true));
-                peers.for_each(|peer| heard(&peer.node, event.at, sign.election_timeout));
-            }
-            _ => {}
-        }
-    }
-
-    fn process_mut(&mut self, node: &Name, at: Moment) -> Option<&mut Process> {
-        let processes = self.processes.get_mut(node)?;
-        let begun = processes.partition_point(|process| process.first <= at);
-        // A process whose start is not in the evidence may have run long before its first record.
-        processes[..begun.max(1)].last_mut().filter(|process| begun > 0 || !process.has_start)
-    }
-
-    /// Sets each process's `refused_at`: the first refused connection after its last record, which
-    /// shows that it exited. A caller that was also refused shortly before, while the process ran,
-    /// does not count: that points to a wrong address or a firewall.
-    fn apply_refusals(&mut self, events: &[Event]) {
-        let mut refused_while_up: BTreeMap<(&Name, &Name), Moment> = BTreeMap::new();
-        let tolerated = tolerated_refusals(events);
-        for (_, event) in events.iter().enumerate().filter(|(at, _)| !tolerated.contains(at)) {
-            let (by, at, timeout) = (event.node(), event.at, self.timeout(event.at));
-            event.record.fact.misses(|peer, cause| {
-                if cause != Problem::Refused {
-                    return;
-                }
-                let Some(process) = self.process_mut(peer, at) else {
-                    return;
-                };
-
-                // A sign of life repeats the outcome of an earlier attempt.
-                let is_new = !matches!(event.record.fact, Fact::Alive(_)) || process.is_overdue(at);
-                let was_refused = refused_while_up
-                    .get(&(by, peer))
-                    .filter(|when| **when >= process.first || !process.has_start);
-                if at.after(CLOCK_ERROR) < process.last {
-                    // The process still ran. Just after its start, its port may not be open yet.
-                    let listens = !process.has_start || at > process.first.after(2 * timeout);
-                    refused_while_up.extend(listens.then_some(((by, peer), at)));
-                } else if is_new
-                    && !process.is_incomplete
-                    && was_refused.is_none_or(|when| process.last.since(*when) > SILENCE_MAX)
-                {
-                    process.refused_at.get_or_insert(at);
-                }
-            });
-        }
-    }
-
-    /// Adds the event to the process that recorded it, which may be a new one.
-    fn add_to_process(&mut self, event: &Event) {
-        let (who, fact, at) = (&event.record.who, &event.record.fact, event.at);
-        let processes = self.processes.entry(who.node.clone()).or_default();
-        let is_start = matches!(fact, Fact::Started { .. });
-        let is_same = |process: &Process| match process.start.zip(who.start) {
-            Some((one, other)) => one == other,
-            None => legacy::is_same_process(
-                who,
-                process.incarnation,
-                is_start && process.began_before(at),
-            ),
-        };
-
-        // Two processes overlap if a data directory was copied.
-        let recent = processes.len().saturating_sub(2);
-        let known = processes[recent..].iter().rposition(is_same).map(|at| recent + at);
-        let place = known.unwrap_or_else(|| {
-            // On an intact disk, every start raises the incarnation.
-            let has_lost_disk = processes.last().is_some_and(|l| l.incarnation >= who.incarnation);
-            if let Some(former) = processes.last_mut() {
-                former.is_incomplete |= ThinnedLoop::of(event).is_some_and(|it| it.has_restarts);
-            }
-            processes.push(Process { has_lost_disk, ..Process::new(event) });
-            processes.len() - 1
-        });
-        processes[place].apply(event);
-    }
-
-    fn apply(&mut self, event: &Event) {
-        let (me, at) = (event.node(), event.at);
-        match &event.record.fact {
-            Fact::WorkStarted => change(self.idle.entry(me.clone()).or_default(), at, false),
-            Fact::Alive(sign) => self.apply_sign_of_life(me, at, sign),
-            Fact::WillingnessChanged { willingness, why } => {
-                let is_idle = Reason::of(willingness) == Reason::Idle;
-                self.idle.entry(me.clone()).or_default().push((at, is_idle));
-                self.apply_standby(me, at, legacy::willingness_reason(willingness, why.as_ref()));
-            }
-            Fact::Paused { lag } => {
-                let stall = Stall { from: at.before(*lag), until: at, lag: *lag, is_exact: true };
-                let stalls = self.stalls.entry(me.clone()).or_default();
-                // The sign of life that reports this stall may have come first.
-                stalls.pop_if(|last| !last.is_exact && at.since(last.until) <= CLOCK_ERROR);
-                stalls.push(stall);
-            }
-            // Each member records each change, and one that returns records old ones late.
-            Fact::MembersChanged { voters, entry, .. }
-                if entry.is_none() || *entry > self.entry =>
-            {
-                self.entry = *entry;
-                change(&mut self.voters, at, voters.iter().cloned().collect());
-            }
-            Fact::ElectionStarted { timeout: Some(timeout), .. } => {
-                change(&mut self.timeouts, at, timeout.min);
-            }
-            // Until a timeout is recorded, use the time for which a started node may not vote.
-            Fact::Started { quarantine, .. } if self.timeouts.is_empty() => {
-                self.timeouts.extend((!quarantine.is_zero()).then_some((at, *quarantine)));
-            }
-            Fact::VoteRequested { voter: other, .. }
-            | Fact::VoteCast { candidate: other, .. }
-            | Fact::LeaderKnown { leader: other, .. }
-            | Fact::LeaderLost { leader: other, .. } => drop(self.named.insert(other.clone())),
-            _ => {}
-        }
-    }
-
-    fn apply_standby(&mut self, me: &Name, at: Moment, reason: &Name) {
-        let standby = match Reason::of(reason) {
-            Reason::Drained => Some(Standby::Drained),
-            Reason::Witness => Some(Standby::Witness),
-            _ => None,
-        };
-        change(self.standby.entry(me.clone()).or_default(), at, standby);
-    }
-
-    fn apply_sign_of_life(&mut self, me: &Name, at: Moment, sign: &SignOfLife) {
-        self.has_custom_transport |= sign.has_custom_transport;
-        sign.idle.iter().for_each(|idle| self.apply_standby(me, at, idle));
-        change(&mut self.timeouts, at, sign.election_timeout);
-        if sign.role == Role::Leader || (self.voters.is_empty() && !sign.peers.is_empty()) {
-            let others = sign.peers.iter().filter(|peer| peer.votes).map(|peer| &peer.node);
-            change(&mut self.voters, at, others.chain([me]).cloned().collect());
-        }
-
-        // A sign of life does not say when in its interval the stall was.
-        if sign.stall >= sign.election_timeout / 2 {
-            let stalls = self.stalls.entry(me.clone()).or_default();
-            let from = at.before(sign.interval + sign.stall);
-            if stalls.last().is_none_or(|last| !last.is_exact || last.until < from) {
-                stalls.push(Stall { from, until: at, lag: sign.stall, is_exact: false });
-            }
-        }
     }
 
     pub(crate) fn nodes(&self) -> impl Iterator<Item = &Name> {
@@ -297,20 +136,18 @@ impl Members {
     }
 
     pub(crate) fn standby(&self, node: &Name, at: Moment) -> Option<Standby> {
-        let changes = self.standby.get(node)?;
-        changes[..changes.partition_point(|(since, _)| *since <= at)].last()?.1
+        let (_, standby) = last_change(self.standby.get(node)?, at)?;
+        *standby
     }
 
     pub(crate) fn drained_voters(&self, at: Moment) -> Vec<&Name> {
-        let is_drained = |node: &&Name| self.standby(node, at) == Some(Standby::Drained);
-        self.voters(at).iter().filter(is_drained).collect()
+        let voters = self.voters(at).iter();
+        voters.filter(|node| self.standby(node, at) == Some(Standby::Drained)).collect()
     }
 
     /// Returns since when no application had asked for leadership on `node`, if none did at `at`.
     pub(crate) fn idle_since(&self, node: &Name, at: Moment) -> Option<Moment> {
-        let changes = self.idle.get(node)?;
-        let (since, is_idle) =
-            changes[..changes.partition_point(|(since, _)| *since <= at)].last()?;
+        let (since, is_idle) = last_change(self.idle.get(node)?, at)?;
         // A new process records its own state.
         let is_current = self.process(node, at).is_some_and(|process| process.first <= *since);
         (*is_idle && is_current).then_some(*since)
@@ -355,13 +192,13 @@ impl Members {
         until: Moment,
     ) -> Vec<(Moment, Name, Maintenance)> {
         let mut found = Vec::new();
-        for ((_, old), (at, new)) in self.voters.iter().zip(self.voters.iter().skip(1)) {
+        for [(_, old), (at, new)] in self.voters.array_windows() {
             found.extend(new.difference(old).map(|node| (*at, node.clone(), Maintenance::Added)));
             found.extend(old.difference(new).map(|node| (*at, node.clone(), Maintenance::Removed)));
         }
 
         for (node, changes) in &self.standby {
-            for ((_, old), (at, new)) in changes.iter().zip(changes.iter().skip(1)) {
+            for [(_, old), (at, new)] in changes.array_windows() {
                 // A process that starts reports the drain that it has stored.
                 if self.process(node, *at).is_some_and(|it| at.since(it.first).as_secs() < 1) {
                     continue;
@@ -395,17 +232,14 @@ impl Members {
     }
 }
 
-/// Appends `value` if it differs from the last.
-fn change<T: PartialEq>(values: &mut Vec<(Moment, T)>, at: Moment, value: T) {
-    if values.last().is_none_or(|(_, last)| *last != value) {
-        values.push((at, value));
-    }
+/// Returns the last change up to `at`, with its time.
+fn last_change<T>(values: &[(Moment, T)], at: Moment) -> Option<&(Moment, T)> {
+    values[..values.partition_point(|(since, _)| *since <= at)].last()
 }
 
 /// Returns the value at `at`, or the first value if `at` precedes all changes.
 fn in_force<T>(values: &[(Moment, T)], at: Moment) -> Option<&T> {
-    let later = values.partition_point(|(since, _)| *since <= at);
-    values.get(later.saturating_sub(1)).map(|(_, value)| value)
+    last_change(values, at).or(values.first()).map(|(_, value)| value)
 }
 
 fn times_within<T>(
@@ -415,14 +249,4 @@ fn times_within<T>(
 ) -> impl Iterator<Item = Moment> {
     let later = &values[values.partition_point(|(since, _)| *since <= from)..];
     later.iter().map(|(since, _)| *since).take_while(move |since| *since < until)
-}
-
-/// Marks a process as incomplete if neither its end nor the next start is recorded. The records of
-/// that time are missing, so the restart may have been clean and quick.
-fn mark_missing_restarts(processes: &mut [Process]) {
-    for at in 1..processes.len() {
-        let (has_start, first) = (processes[at].has_start, processes[at].first);
-        let former = &mut processes[at - 1];
-        former.is_incomplete |= !has_start && !former.has_exited() && former.is_overdue(first);
-    }
 }

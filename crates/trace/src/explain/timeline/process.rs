@@ -7,7 +7,7 @@ use super::codes::{Problem, Reason};
 use super::thinned::ThinnedLoop;
 use crate::event::Event;
 use crate::moment::Moment;
-use crate::{Fact, Name, Role};
+use crate::{Fact, Name, Role, SignOfLife, legacy};
 use hustings::internal::conditions::CAUSE_REPLACED_DISK;
 
 /// The longest gap in the records of a running, leaderless member that writes no signs of life. It
@@ -25,6 +25,7 @@ pub(crate) struct Process {
     pub(crate) is_stopped: bool,
     /// The reason that it gave when it began to stop, with the details.
     pub(crate) stop: Option<(Reason, Option<Box<str>>)>,
+    /// Whether an application ever asked for leadership on it.
     pub(super) had_work: bool,
     /// Whether its start is recorded. If not, it may have run long before `first`.
     pub(crate) has_start: bool,
@@ -55,7 +56,7 @@ pub(crate) struct Process {
     /// Its release and settings, as far as they are recorded.
     pub(crate) settings: BTreeMap<Name, Name>,
     /// Its random process id, if recorded.
-    pub(super) start: Option<u64>,
+    start: Option<u64>,
 }
 
 impl Process {
@@ -96,12 +97,18 @@ impl Process {
 
     /// Returns the long times between `from` and `until` for which its records are missing.
     pub(super) fn holes(&self, from: Moment, until: Moment) -> Vec<(Moment, Moment)> {
-        let later = self.observed.partition_point(|(start, _)| *start <= from).saturating_sub(1);
-        let pairs = self.observed[later..].windows(2).take_while(|pair| pair[0].1 < until);
-        let holes = pairs.map(|pair| (pair[0].1.max(from), pair[1].0.min(until)));
         // Without signs of life, a leader is silent while nothing happens.
-        holes
-            .filter(|(from, to)| self.interval.is_some() && to.since(*from) > SILENCE_MAX)
+        if self.interval.is_none() {
+            return Vec::new();
+        }
+
+        let current = self.observed.partition_point(|(start, _)| *start <= from).saturating_sub(1);
+        self.observed[current..]
+            .array_windows()
+            .map(|[(_, end), (next, _)]| (*end, *next))
+            .take_while(|(end, _)| *end < until)
+            .map(|(end, next)| (end.max(from), next.min(until)))
+            .filter(|(from, until)| until.since(*from) > SILENCE_MAX)
             .collect()
     }
 
@@ -112,23 +119,42 @@ impl Process {
 
     /// Whether it stopped itself, because of an error, or was dropped before it had any work.
     pub(crate) fn has_failed(&self) -> bool {
-        matches!(self.stop, Some((Reason::Error | Reason::WorkFailed, _)))
-            || (matches!(self.stop, Some((Reason::Dropped, _))) && self.has_start && !self.had_work)
+        match self.stop {
+            Some((Reason::Error | Reason::WorkFailed, _)) => true,
+            Some((Reason::Dropped, _)) => self.has_start && !self.had_work,
+            _ => false,
+        }
     }
 
-    /// Whether a start recorded at `at` must be that of another process: this one has its start
-    /// already, or has records from well before. It separates processes that have no random id.
-    pub(super) fn began_before(&self, at: Moment) -> bool {
+    /// Whether `event`, which is of the same member, is a record of this process.
+    pub(super) fn has_recorded(&self, event: &Event) -> bool {
+        let who = &event.record.who;
+        if let (Some(own), Some(other)) = (self.start, who.start) {
+            return own == other;
+        }
+
+        let is_start = matches!(event.record.fact, Fact::Started { .. });
+        legacy::is_same_process(who, self.incarnation, is_start && self.began_before(event.at))
+    }
+
+    /// Whether it has its start already, or has records from well before `at`.
+    fn began_before(&self, at: Moment) -> bool {
         self.has_start || at.since(self.first) > Duration::from_secs(1)
     }
 
-    /// Adds this process's next record: notes what it shows, and extends the `observed` time.
+    /// Adds this process's next record.
     pub(super) fn apply(&mut self, event: &Event) {
-        let (record, at) = (&event.record, event.at);
+        let record = &event.record;
+        self.apply_fact(event.at, &record.fact);
+        self.extend_observed(event);
 
-        // The start of the time that this record accounts for.
-        let mut since = at;
-        match &record.fact {
+        self.is_journal |= record.source.span.is_none();
+        self.last = event.at;
+        self.start = self.start.or(record.who.start);
+    }
+
+    fn apply_fact(&mut self, at: Moment, fact: &Fact) {
+        match fact {
             Fact::Started { quarantine, .. } => {
                 self.has_start = true;
                 self.quarantine_end = at.after(*quarantine);
@@ -142,49 +168,63 @@ impl Process {
             Fact::Stopped { .. } | Fact::RoleChanged { to: Role::Stopped, .. } => {
                 self.is_stopped = true;
             }
-            Fact::Alarm { alarm, .. } if Problem::of(alarm) == Problem::Amnesiac => {
-                self.has_lost_disk = true;
+            Fact::Alarm { alarm, about } => {
+                let is_about_itself = about.as_ref() == Some(&self.node);
+                match Problem::of(alarm) {
+                    Problem::Amnesiac => self.has_lost_disk = true,
+                    Problem::Outlived => self.is_outlived |= is_about_itself,
+                    Problem::DuplicateNode => self.is_duplicate |= is_about_itself,
+                    _ => {}
+                }
             }
             Fact::Condition(it) if it.cause.as_deref() == Some(CAUSE_REPLACED_DISK) => {
                 self.has_lost_disk = true;
                 self.has_replaced_disk = true;
             }
-            Fact::Alarm { alarm, about: Some(about) } if *about == self.node => {
-                self.is_outlived |= Problem::of(alarm) == Problem::Outlived;
-                self.is_duplicate |= Problem::of(alarm) == Problem::DuplicateNode;
-            }
-            Fact::Alive(sign) => {
-                if let Some(release) = sign.release.as_ref().filter(|_| self.interval.is_none()) {
-                    self.settings.insert("release".into(), release.clone());
-                }
-                self.settings.extend(sign.settings.iter().cloned());
-                self.interval = Some(sign.interval);
-                self.reached.extend(sign.leader.clone());
-            }
+            Fact::Alive(sign) => self.apply_sign_of_life(sign),
             Fact::VoteCounted { voter: peer, .. }
             | Fact::PeerRegained { peer }
-            | Fact::LeaderKnown { leader: peer, .. } => drop(self.reached.insert(peer.clone())),
+            | Fact::LeaderKnown { leader: peer, .. } => {
+                self.reached.insert(peer.clone());
+            }
+            _ => {}
+        }
+    }
+
+    fn apply_sign_of_life(&mut self, sign: &SignOfLife) {
+        let is_first = self.interval.is_none();
+        if is_first && let Some(release) = &sign.release {
+            self.settings.insert("release".into(), release.clone());
+        }
+        self.settings.extend(sign.settings.iter().cloned());
+        self.interval = Some(sign.interval);
+        self.reached.extend(sign.leader.clone());
+    }
+
+    /// Extends the last observed range, or begins another after a long silence.
+    fn extend_observed(&mut self, event: &Event) {
+        // Some records account for the time before them too.
+        let at = event.at;
+        let since = match &event.record.fact {
+            Fact::Paused { lag: ago } | Fact::LeaderLost { contact_age: ago, .. } => {
+                at.before(*ago)
+            }
             // The omitted time counts as observed, unless it included elections or restarts.
             Fact::Thinned { lasted, .. }
                 if !ThinnedLoop::of(event).is_some_and(|it| it.hides_state()) =>
             {
-                since = at.before(*lasted);
+                let since = at.before(*lasted);
                 // The sign of life that closes the range may come first, and has begun another.
                 self.observed.pop_if(|(from, _)| *from > since);
+                since
             }
-            Fact::Paused { lag: ago } | Fact::LeaderLost { contact_age: ago, .. } => {
-                since = at.before(*ago);
-            }
-            _ => {}
-        }
+            _ => at,
+        };
 
-        // Extend the last observed range, or begin another after a long silence.
         let silence_max = self.interval.map_or(SILENCE_MAX, |interval| interval * 5 / 2);
         match self.observed.last_mut() {
             Some((_, until)) if since.since(*until) <= silence_max => *until = at,
             _ => self.observed.push((since, at)),
         }
-        self.is_journal |= record.source.span.is_none();
-        (self.last, self.start) = (at, self.start.or(record.who.start));
     }
 }
