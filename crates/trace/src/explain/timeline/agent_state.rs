@@ -33,8 +33,9 @@ impl AgentState {
         let mut fields = fields.split(' ');
         let activity = fields.next()?;
         let activity = ACTIVITIES.into_iter().find(|known| *known == activity)?;
-        let number = |field: Option<&str>, key: &str| field?.strip_prefix(key)?.parse().ok();
-        let (queue, done) = (number(fields.next(), "queue=")?, number(fields.next(), "done=")?);
+        let queue = fields.next()?.strip_prefix("queue=")?.parse().ok()?;
+        let done = fields.next()?.strip_prefix("done=")?.parse().ok()?;
+
         let mut state = AgentState { activity, waits_for: None, goal, queue, done, beliefs: None };
         for (key, value) in fields.filter_map(|field| field.split_once('=')) {
             match key {

@@ -7,9 +7,8 @@ use super::members::Members;
 use super::process::SILENCE_MAX;
 use super::range_index::RangeIndex;
 use crate::event::Event;
-use crate::fact::Condition;
 use crate::moment::Moment;
-use crate::{Fact, Name, Role};
+use crate::{Condition, Fact, Name, Role, SignOfLife};
 use hustings::internal::conditions::{CAUSE_FOLLOWER_DISK, ConditionKind, Severity};
 
 /// The end of a condition that holds at the end of the evidence.
@@ -76,46 +75,23 @@ fn reported(events: &[Event], members: &Members) -> Vec<Reported> {
     let mut processes = BTreeMap::<(&Name, Moment), Vec<usize>>::new();
 
     for event in events {
-        let (codes, details) = match &event.record.fact {
-            Fact::Alive(sign) => (&*sign.conditions, None),
-            Fact::Condition(it) if it.holds => (std::slice::from_ref(&it.condition), Some(it)),
-            Fact::Condition(it) => (&[][..], Some(it)),
-            _ => continue,
-        };
+        let Some(report) = Report::of(&event.record.fact) else { continue };
         let Some(process) = members.process_of(event) else { continue };
         let open = processes.entry((event.node(), process.first)).or_default();
 
-        // A report replaces its own condition. A sign of life ends all that it does not list.
         open.retain(|at| {
-            let one = &mut all[*at];
-            one.is_cleared =
-                details.map_or(!codes.contains(&one.code), |it| it.condition == one.code);
-            one.until = one.is_cleared.then_some(event.at);
-            !one.is_cleared
+            let held = &mut all[*at];
+            if report.ends(&held.code) {
+                held.until = Some(event.at);
+                held.is_cleared = true;
+            }
+            !held.is_cleared
         });
-        for code in codes {
+
+        for code in report.held_codes() {
             if open.iter().all(|at| all[*at].code != *code) {
-                let is_of_follower_disks = is_of_follower_disks(&event.record.fact, code);
-                let followers = match details {
-                    Some(it) if is_of_follower_disks => {
-                        it.peers.iter().map(|(peer, _)| peer.clone()).collect()
-                    }
-                    _ => Box::default(),
-                };
                 open.push(all.len());
-                all.push(Reported {
-                    code: code.clone(),
-                    node: event.node().clone(),
-                    from: event.at.before(details.and_then(|it| it.lasted).unwrap_or_default()),
-                    severity: severity(&event.record.fact, code),
-                    until: None,
-                    is_cleared: false,
-                    is_of_follower_disks,
-                    is_of_second_process: is_of_follower_disks
-                        && lets_rollout_proceed(&event.record.fact, code),
-                    followers,
-                    details: details.cloned(),
-                });
+                all.push(Reported::new(event, report, code));
             }
         }
     }
@@ -126,41 +102,105 @@ fn reported(events: &[Event], members: &Members) -> Vec<Reported> {
         let (Some(process), next) = members.process_at(node, first) else { continue };
         let is_silent = end.since(process.last) > process.interval.map_or(SILENCE_MAX, |it| 2 * it);
         if next.is_some() || process.has_exited() || is_silent {
-            open.into_iter().for_each(|at| all[at].until = Some(process.last));
+            for at in open {
+                all[at].until = Some(process.last);
+            }
         }
     }
     all
 }
 
-fn severity(report: &Fact, code: &Name) -> Severity {
-    match report {
-        Fact::Condition(details) => details.severity,
-        Fact::Alive(sign) if sign.minor_conditions.contains(code) => Severity::Ticket,
-        _ => ConditionKind::from_code(code).map_or(Severity::Page, ConditionKind::severity),
-    }
+/// A record that says which conditions hold.
+#[derive(Clone, Copy)]
+enum Report<'h> {
+    /// The report of one condition, with its details.
+    Single(&'h Condition),
+    /// A sign of life, which lists the codes of all.
+    List(&'h SignOfLife),
 }
 
-fn is_of_follower_disks(report: &Fact, code: &Name) -> bool {
-    match report {
-        Fact::Condition(details) => details.cause.as_deref() == Some(CAUSE_FOLLOWER_DISK),
-        // A leader's own disk is admitted, and a member's own disk always blocks a rollout.
-        Fact::Alive(sign) => {
-            (sign.role == Role::Leader || sign.minor_conditions.contains(code))
-                && *code == ConditionKind::DiskNotAdmitted.code()
+impl<'h> Report<'h> {
+    fn of(fact: &'h Fact) -> Option<Report<'h>> {
+        match fact {
+            Fact::Condition(condition) => Some(Report::Single(condition)),
+            Fact::Alive(sign) => Some(Report::List(sign)),
+            _ => None,
         }
-        _ => false,
     }
-}
 
-fn lets_rollout_proceed(report: &Fact, code: &Name) -> bool {
-    match report {
-        Fact::Condition(details) => !details.blocks_rollout,
-        Fact::Alive(sign) => sign.minor_conditions.contains(code),
-        _ => false,
+    fn held_codes(self) -> &'h [Name] {
+        match self {
+            Report::Single(it) if it.holds => std::slice::from_ref(&it.condition),
+            Report::Single(_) => &[],
+            Report::List(sign) => &sign.conditions,
+        }
+    }
+
+    /// A report replaces its own condition. A sign of life ends all that it does not list.
+    fn ends(self, code: &Name) -> bool {
+        match self {
+            Report::Single(it) => it.condition == *code,
+            Report::List(sign) => !sign.conditions.contains(code),
+        }
+    }
+
+    fn severity(self, code: &Name) -> Severity {
+        match self {
+            Report::Single(it) => it.severity,
+            Report::List(sign) if sign.minor_conditions.contains(code) => Severity::Ticket,
+            Report::List(_) => {
+                ConditionKind::from_code(code).map_or(Severity::Page, ConditionKind::severity)
+            }
+        }
+    }
+
+    fn is_of_follower_disks(self, code: &Name) -> bool {
+        match self {
+            Report::Single(it) => it.cause.as_deref() == Some(CAUSE_FOLLOWER_DISK),
+            // A leader's own disk is admitted, and a member's own disk always blocks a rollout.
+            Report::List(sign) => {
+                (sign.role == Role::Leader || sign.minor_conditions.contains(code))
+                    && *code == ConditionKind::DiskNotAdmitted.code()
+            }
+        }
+    }
+
+    fn lets_rollout_proceed(self, code: &Name) -> bool {
+        match self {
+            Report::Single(it) => !it.blocks_rollout,
+            Report::List(sign) => sign.minor_conditions.contains(code),
+        }
     }
 }
 
 impl Reported {
+    fn new(event: &Event, report: Report<'_>, code: &Name) -> Reported {
+        let details = match report {
+            Report::Single(condition) => Some(condition),
+            Report::List(_) => None,
+        };
+        let is_of_follower_disks = report.is_of_follower_disks(code);
+        let followers = match details {
+            Some(it) if is_of_follower_disks => {
+                it.peers.iter().map(|(peer, _)| peer.clone()).collect()
+            }
+            _ => Box::default(),
+        };
+
+        Reported {
+            code: code.clone(),
+            node: event.node().clone(),
+            severity: report.severity(code),
+            from: event.at.before(details.and_then(|it| it.lasted).unwrap_or_default()),
+            until: None,
+            is_cleared: false,
+            is_of_follower_disks,
+            is_of_second_process: is_of_follower_disks && report.lets_rollout_proceed(code),
+            followers,
+            details: details.cloned().map(Box::new),
+        }
+    }
+
     /// Returns the members that have the problem. A sign of life does not name the followers.
     pub(crate) fn affected(&self) -> &[Name] {
         if self.is_of_follower_disks { &self.followers } else { std::slice::from_ref(&self.node) }

@@ -30,7 +30,9 @@ impl Fact {
             Fact::LeadershipEnded { cause, missing, .. }
                 if matches!(Reason::of(cause), Reason::LeaseLapsed | Reason::QuorumLost) =>
             {
-                missing.iter().for_each(|peer| each(peer, Problem::Silent));
+                for peer in missing {
+                    each(peer, Problem::Silent);
+                }
             }
             Fact::Alive(sign) => {
                 for peer in sign.peers.iter().filter(|peer| peer.in_contact == Some(false)) {
@@ -109,9 +111,11 @@ impl Event {
                 }
             }
             Fact::Alive(sign) => {
-                let measured =
-                    sign.peers.iter().filter_map(|peer| Some((&peer.node, peer.round_trip?)));
-                measured.for_each(|(peer, took)| each(peer, took));
+                for peer in &sign.peers {
+                    if let Some(took) = peer.round_trip {
+                        each(&peer.node, took);
+                    }
+                }
             }
             _ => {}
         }

@@ -65,24 +65,41 @@ pub(crate) fn find(
     servings: &[Serving],
 ) -> Vec<Gap> {
     let mut gaps = single_gaps(known, work);
-    gaps.iter_mut().for_each(|gap| gap.add_refusals(servings));
+    for gap in &mut gaps {
+        gap.add_refusals(servings);
+    }
     add_failures(&mut gaps, known, jobs);
+    add_losses(&mut gaps, known);
+    add_silences(&mut gaps, known);
+
+    gaps.retain(|gap| !gap.is_edge_artifact(known.members));
+    join_repeats(&gaps, work)
+}
+
+/// Adds each lost leader to the gap that follows its era.
+fn add_losses(gaps: &mut [Gap], known: Leaderships<'_>) {
     for era in known.eras {
         let at = gaps.partition_point(|gap| gap.until <= era.led_until());
-        if let Some((gap, loss)) = gaps.get_mut(at).zip(Loss::of(era, known.members)) {
-            gap.losses.push(loss);
+        if let Some(gap) = gaps.get_mut(at) {
+            gap.losses.extend(Loss::of(era, known.members));
         }
     }
+}
 
+/// Adds each report that all the work is silent to the first gap that it overlaps.
+fn add_silences(gaps: &mut [Gap], known: Leaderships<'_>) {
     for silence in known.conditions.iter().filter(|it| it.silences_work()) {
         let at = gaps.partition_point(|gap| gap.until < silence.from);
-        if let Some(gap) = gaps.get_mut(at).filter(|gap| silence.overlaps(gap.from, gap.until)) {
+        if let Some(gap) = gaps.get_mut(at)
+            && silence.overlaps(gap.from, gap.until)
+        {
             gap.condition = Some(silence.clone());
         }
     }
+}
 
-    gaps.retain(|gap| !gap.is_edge_artifact(known.members));
-
+/// Joins the gaps in which one fault repeats.
+fn join_repeats(gaps: &[Gap], work: &[Stretch]) -> Vec<Gap> {
     // Three or more repeats are joined across longer pauses than two are.
     let mut joined = Vec::new();
     for streak in gaps.chunk_by(|one, next| one.repeats_in(next, STREAK_WITHIN)) {
@@ -133,8 +150,9 @@ fn add_failures(gaps: &mut [Gap], known: Leaderships<'_>, jobs: &[FailingJob]) {
         let failed = era.runs.all.iter().filter(|run| run.has_failed() && run.job.is_none());
         failures.extend(failed.map(|run| (at, run.clone())));
     }
-    failures
-        .extend(jobs.iter().filter(|job| !job.others_worked).flat_map(|job| job.failures.clone()));
+    for job in jobs.iter().filter(|job| !job.others_worked) {
+        failures.extend_from_slice(&job.failures);
+    }
     failures.order_by_key(|(_, run)| run.until);
 
     for (era, run) in failures {
@@ -228,26 +246,37 @@ impl Gap {
         (is_at_start || is_brief_at_end) && self.downtime_min.is_zero() && !self.has_fault()
     }
 
-    /// Whether the work or its check failed in both gaps, or two leaders in a row were lost in the same way.
+    /// Whether `next` begins `within` this time, and has the same fault: the work or its check
+    /// failed again, or another leader was lost in the same way.
     fn repeats_in(&self, next: &Gap, within: Duration) -> bool {
+        let pause = next.from.since(self.until);
+        if pause > within {
+            return false;
+        }
+
         let fails_again = match (self.failures.last(), next.failures.first()) {
             // After steady work, another error is another incident.
             (Some((_, one)), Some((_, other))) => {
-                next.from.since(self.until) <= PAIR_WITHIN || one.end.is_like(&other.end)
+                pause <= PAIR_WITHIN || one.end.is_like(&other.end)
             }
             _ => false,
         };
-        let losses = self.losses.last().zip(next.losses.first());
-        let is_lost_again = losses.is_some_and(|(one, other)| one == other);
-        let check_fails_again = next.from.since(self.until) <= PAIR_WITHIN
-            && [self, next].iter().all(|gap| gap.refusals.iter().any(Serving::is_of_check));
-        (fails_again || is_lost_again || check_fails_again) && next.from.since(self.until) <= within
+        let is_lost_again = self.losses.last().is_some_and(|it| next.losses.first() == Some(it));
+        let check_fails_again =
+            pause <= PAIR_WITHIN && self.has_failed_check() && next.has_failed_check();
+
+        fails_again || is_lost_again || check_fails_again
+    }
+
+    fn has_failed_check(&self) -> bool {
+        self.refusals.iter().any(Serving::is_of_check)
     }
 
     /// Adds the next gap. A leader without records in between may have run no work either.
     fn join(mut self, next: Gap, work: &[Stretch]) -> Gap {
-        let at = |moment| work.partition_point(|one| one.from < moment);
-        let between = work[at(self.until)..at(next.from)].iter();
+        let from = work.partition_point(|one| one.from < self.until);
+        let until = work.partition_point(|one| one.from < next.from);
+        let between = work[from..until].iter();
         let unknown: Duration =
             between.filter(|it| it.work != Work::Running).map(Stretch::lasted).sum();
 

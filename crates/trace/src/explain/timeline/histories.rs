@@ -45,7 +45,8 @@ pub struct Histories {
     span: Option<Source>,
     skips: Option<fn(&Fact) -> bool>,
     window: Window,
-    margin: Margin, // Records outside `window`, which a clock correction may move into it.
+    /// The records outside `window`, which a clock correction may move into it.
+    margin: Margin,
     /// Replaces `RECORDS_MAX` in tests.
     pub(crate) limit: Option<usize>,
 }
@@ -142,9 +143,11 @@ impl Histories {
             return;
         }
 
+        // Routine records leave room for the traces of the others, which users look up.
+        let traces_max = if is_routine { SPANS_MAX } else { SPANS_MAX + RECORDS_MAX };
         let group = self.group(&record.who);
         if let (Some((trace, _)), Some(stamp)) = (record.source.span, Stamp::of(&record))
-            && group.traces.len() < SPANS_MAX + if is_routine { 0 } else { RECORDS_MAX }
+            && group.traces.len() < traces_max
         {
             group.traces.entry(trace).or_insert_with(|| (Arc::clone(&record.who), stamp));
         }
@@ -205,8 +208,8 @@ impl AsMut<Histories> for Histories {
 impl GroupRecords {
     fn finish(self, cluster: Name, group: Name, window: Window) -> Option<History> {
         let GroupRecords { mut kept, clocks, untimed, traces, .. } = self;
-        let edge = |edge: Option<Moment>, default| edge.map_or(default, |at| at.0);
-        let period = Band::new(edge(window.since, 0), edge(window.until, u64::MAX));
+        let period =
+            Band::new(window.since.map_or(0, |at| at.0), window.until.map_or(u64::MAX, |at| at.0));
         let samples = kept.unfold(&clocks, period);
 
         let mut events = kept.events;
@@ -245,11 +248,12 @@ impl History {
     /// # Errors
     /// The first read error.
     pub fn read(evidence: impl Evidence) -> Result<Vec<History>, Flaw> {
-        let (mut histories, mut wrong) = (Histories::default(), None);
+        let mut histories = Histories::default();
+        let mut first_flaw = None;
         evidence.read(&mut Reader::new(), &mut |read| match read {
             Ok(record) => histories.add(record),
-            Err(flaw) => wrong = wrong.take().or(Some(flaw)),
+            Err(flaw) => first_flaw = first_flaw.take().or(Some(flaw)),
         });
-        wrong.map_or_else(|| Ok(histories.finish()), Err)
+        first_flaw.map_or_else(|| Ok(histories.finish()), Err)
     }
 }

@@ -4,8 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::codes::Problem;
-use super::codes::Reason;
+use super::codes::{Problem, Reason};
 use super::conditions::{Conditions, Reported};
 use super::eras::{self, Era};
 use super::gaps::{self, Gap};
@@ -25,8 +24,7 @@ use crate::event::Event;
 use crate::folding::Samples;
 use crate::moment::Moment;
 use crate::{Clocks, Fact, Founding, Name, Offsets, Who};
-use hustings::internal::conditions::ConditionKind;
-use hustings::internal::conditions::REQUESTS_JOB;
+use hustings::internal::conditions::{ConditionKind, REQUESTS_JOB};
 
 /// The merged records of one group, with its leaderships and incidents.
 #[derive(Debug)]
@@ -192,9 +190,9 @@ impl History {
 
     /// Whether every voter that has records has shut down cleanly.
     pub(crate) fn is_stopped(&self) -> bool {
-        let is_stopped =
-            |node| self.members.processes(node).last().is_none_or(|process| process.is_stopped);
-        self.members.voters(self.span().1).iter().all(is_stopped)
+        let voters = self.members.voters(self.span().1);
+        let mut newest = voters.iter().filter_map(|node| self.members.processes(node).last());
+        newest.all(|process| process.is_stopped)
     }
 
     pub(crate) fn processes(&self) -> impl Iterator<Item = &Process> {
@@ -232,40 +230,48 @@ impl History {
     pub fn outage(&self, incident: &Incident) -> Option<Outage> {
         let IncidentKind::Change { before, .. } = incident.kind else { return None };
         let until = incident.until.unwrap_or(self.span().1);
-        let first = self.intervals().partition_point(|interval| interval.from < incident.from);
-        let within =
-            self.intervals()[first..].iter().take_while(|interval| interval.until <= until);
-        let unobserved = within.filter(|interval| interval.kind == IntervalKind::Unobserved);
         let at_most = until.since(incident.from);
-        let unobserved = unobserved.map(Interval::lasted).sum();
 
-        // A leader that did not record its end may have held its lease after the last contact.
-        let unannounced = before
-            .map(|at| &self.eras()[at])
-            .filter(|era| matches!(era.step_down, None | Some(Reason::Paused)));
-        let lease = unannounced.map_or(Duration::ZERO, |era| {
-            let expiry = incident.from.after(self.members.timeout(incident.from));
-            let mut events = self.during(incident.from, expiry).iter();
-            let gone = events.find(|event| event.record.fact.finds_gone(&era.leader));
-            gone.map_or(expiry, |event| event.at).since(incident.from)
-        });
+        let earlier = self.intervals.partition_point(|interval| interval.from < incident.from);
+        let later = &self.intervals[earlier..];
+        let within = later.iter().take_while(|interval| interval.until <= until);
+        let unobserved =
+            within.filter(|it| it.kind == IntervalKind::Unobserved).map(Interval::lasted).sum();
 
-        // Do not subtract the unobserved part of that lease twice.
-        let opening = self.intervals().get(first).filter(|i| i.kind == IntervalKind::Unobserved);
+        // The former leader may have led for the rest of its lease. Where that time is unobserved
+        // too, do not subtract it twice.
+        let lease = before.map_or(Duration::ZERO, |at| self.lease_after(at, incident.from));
+        let opening = later.first().filter(|it| it.kind == IntervalKind::Unobserved);
         let lease = lease.saturating_sub(opening.map_or(Duration::ZERO, Interval::lasted));
-        let at_least = at_most.saturating_sub(unobserved + lease);
 
-        let is_first_start = |process: &Process| process.has_start && process.incarnation == 1;
-        let first_process =
-            self.events.first().and_then(|event| self.members.processes(event.node()).first());
-        let has_beginning = before.is_some() || first_process.is_some_and(is_first_start);
         Some(Outage {
-            at_least,
+            at_least: at_most.saturating_sub(unobserved + lease),
             at_most,
             unobserved,
-            has_beginning,
+            has_beginning: before.is_some() || self.begins_with_first_start(),
             is_over: incident.until.is_some(),
         })
+    }
+
+    /// Returns how long the leader of an era may have held its lease after its `last_evidence`: not
+    /// at all if it recorded its end in time, and else until it expired or its process was gone.
+    fn lease_after(&self, era: usize, last_evidence: Moment) -> Duration {
+        let era = &self.eras[era];
+        if !matches!(era.step_down, None | Some(Reason::Paused)) {
+            return Duration::ZERO;
+        }
+
+        let expiry = last_evidence.after(self.members.timeout(last_evidence));
+        let mut events = self.during(last_evidence, expiry).iter();
+        let gone = events.find(|event| event.record.fact.finds_gone(&era.leader));
+        gone.map_or(expiry, |event| event.at).since(last_evidence)
+    }
+
+    /// Whether the evidence begins with a member's first start on its disk.
+    fn begins_with_first_start(&self) -> bool {
+        let Some(event) = self.events.first() else { return false };
+        let process = self.members.processes(event.node()).first();
+        process.is_some_and(|process| process.has_start && process.incarnation == 1)
     }
 
     /// Returns the conditions of one kind that held at any time in this range.
@@ -289,9 +295,10 @@ impl History {
 
     /// Whether a member's records are missing, or begin too late to hold all failures of `gap`.
     pub(crate) fn may_lack_failures(&self, gap: &Gap) -> bool {
-        let is_cut = |it: &Process| !it.has_start && gap.from <= it.first.after(PAIR_WITHIN);
+        let begins_too_late =
+            self.processes().any(|it| !it.has_start && gap.from <= it.first.after(PAIR_WITHIN));
         !self.silent().is_empty()
-            || self.processes().any(is_cut)
+            || begins_too_late
             || self.members.hides_failures(gap.from, gap.until)
     }
 

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use super::conditions::Reported;
 use super::gaps::Gap;
 use super::job_failures::{FailingJob, Sequel};
 use super::leaderships::Leaderships;
@@ -36,20 +37,30 @@ pub(super) fn find(known: Leaderships<'_>, failing: Vec<FailingJob>) -> Vec<Gap>
                 gaps.len() - 1
             });
             newest.insert(job, at);
-
-            let gap = &mut gaps[at];
-            let after =
-                if until < gap.until { gap.after } else { condition.until.map(|_| Work::Running) };
-            *gap = Gap {
-                after,
-                job: Some(job.clone()),
-                condition: Some(condition.clone()),
-                failures: std::mem::take(&mut gap.failures),
-                ..Gap::new(gap.from.min(condition.from), gap.until.max(until))
-            };
+            add_condition(&mut gaps[at], job, condition, until);
         }
     }
     gaps
+}
+
+/// Widens the gap of `job` to cover `condition`, which held up to `until`. Of what the failures
+/// said about the gap, only the failed runs still apply.
+fn add_condition(gap: &mut Gap, job: &Name, condition: &Reported, until: Moment) {
+    let after = if until < gap.until {
+        gap.after
+    } else if condition.until.is_some() {
+        Some(Work::Running)
+    } else {
+        None
+    };
+
+    *gap = Gap {
+        after,
+        job: Some(job.clone()),
+        condition: Some(condition.clone()),
+        failures: std::mem::take(&mut gap.failures),
+        ..Gap::new(gap.from.min(condition.from), gap.until.max(until))
+    };
 }
 
 fn gap_of(failing: FailingJob) -> Gap {
@@ -86,7 +97,9 @@ pub(super) fn join(gaps: &mut [Gap]) -> Vec<Gap> {
 
     let shared = Vec::from_iter(faults.into_iter().map(|it| it.gaps).filter(|it| it.len() > 1));
     let joined = shared.iter().filter_map(|all| joined(all.iter().map(|at| &gaps[*at]))).collect();
-    shared.into_iter().flatten().for_each(|at| gaps[at].is_joined = true);
+    for at in shared.into_iter().flatten() {
+        gaps[at].is_joined = true;
+    }
     joined
 }
 

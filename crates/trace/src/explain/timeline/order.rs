@@ -56,23 +56,35 @@ fn tie_break(event: &Event) -> (u8, Option<(u128, u64)>, u64) {
 /// statuses and times without a leader are kept.
 fn remove_duplicate_spans(events: &mut Vec<Event>) {
     const NEAR: Duration = Duration::from_secs(1);
-    let mut journals: BTreeMap<(Name, u64), (Moment, Moment)> = BTreeMap::new();
-    let key = |event: &Event| (event.node().clone(), event.record.who.incarnation);
+
+    // The first and the last time in each process's journal.
+    let mut journals = BTreeMap::new();
     for event in events.iter().filter(|event| event.record.source.span.is_none()) {
-        let (first, last) = journals.entry(key(event)).or_insert((event.at, event.at));
-        (*first, *last) = (event.at.min(*first), event.at.max(*last));
+        let (first, last) = journals.entry(author(event)).or_insert((event.at, event.at));
+        *first = event.at.min(*first);
+        *last = event.at.max(*last);
     }
+
     events.retain(|event| {
-        let is_in_journal = |(first, last): &(Moment, Moment)| {
-            first.before(NEAR) <= event.at && event.at <= last.after(NEAR)
-        };
-        event.record.source.span.is_none()
-            || !journals.get(&key(event)).is_some_and(is_in_journal)
-            || matches!(
-                event.record.fact,
-                Fact::HeartbeatGap { .. } | Fact::CollectiveState { .. } | Fact::Leaderless { .. }
-            )
+        if event.record.source.span.is_none() || adds_to_journal(&event.record.fact) {
+            return true;
+        }
+        let Some((first, last)) = journals.get(&author(event)) else { return true };
+        event.at < first.before(NEAR) || last.after(NEAR) < event.at
     });
+}
+
+/// Returns the node and its incarnation.
+fn author(event: &Event) -> (Name, u64) {
+    (event.node().clone(), event.record.who.incarnation)
+}
+
+/// Whether a span's fact says something that a journal does not.
+fn adds_to_journal(fact: &Fact) -> bool {
+    matches!(
+        fact,
+        Fact::HeartbeatGap { .. } | Fact::CollectiveState { .. } | Fact::Leaderless { .. }
+    )
 }
 
 /// Makes times follow each process's sequence numbers, even after an undetected jump of its wall

@@ -6,7 +6,7 @@ use super::campaign::campaigns;
 use super::codes::Trigger;
 use super::history::History;
 use super::incident::{Incident, IncidentKind};
-use super::intervals::IntervalKind;
+use super::intervals::{Interval, IntervalKind};
 use crate::event::Event;
 use crate::moment::Moment;
 use crate::{Ballot, Fact, Name};
@@ -19,6 +19,8 @@ pub(crate) const FORMER_LEASE: &str = "former lease";
 
 /// Two records of one instant may differ by less than this, after rounding and clock correction.
 const TIME_ERROR: Duration = Duration::from_millis(1);
+/// A shorter phase is negligible.
+const PHASE_MIN: Duration = Duration::from_micros(5);
 
 /// Returns each phase's name and length, in order, without negligible ones. Unobserved time is a
 /// phase of its own, and is deducted from those up to the establishment. Empty unless `incident`
@@ -39,36 +41,51 @@ pub(crate) fn phases(history: &History, incident: &Incident) -> Vec<(&'static st
     let voted = vote.map_or(campaigned, |round| round.at.max(campaigned));
 
     let intervals = history.intervals();
-    let intervals = &intervals[intervals.partition_point(|one| one.until <= incident.from)..];
-    let unobserved = |from: Moment, until: Moment| -> Duration {
-        let within = intervals.iter().take_while(|one| one.from < until);
-        let within = within.filter(|one| one.kind == IntervalKind::Unobserved);
-        within.map(|one| one.until.min(until).since(one.from.max(from))).sum()
-    };
-    let observed = |from: Moment, until: Moment| until.since(from) - unobserved(from, until);
+    let earlier = intervals.partition_point(|one| one.until <= incident.from);
+    let time = Observation { intervals: &intervals[earlier..] };
 
     // The member that first ends its wait for `tolerate_pauses` sets the pace.
-    let mut losses = history.during(incident.from, first).iter();
-    let tolerated = losses
-        .find_map(|loss| {
-            Some(observed(tolerated_since(history, loss)?.max(incident.from), loss.at))
-        })
-        .unwrap_or_default();
+    let tolerated = history.during(incident.from, first).iter().find_map(|loss| {
+        let since = tolerated_since(history, loss)?;
+        Some(time.observed(since.max(incident.from), loss.at))
+    });
+    let tolerated = tolerated.unwrap_or_default();
 
-    let voting = observed(voted, era.since);
+    let voting = time.observed(voted, era.since);
     let disk = disk_wait(history, &era.leader, voted, era.since).min(voting);
     let phases = [
-        ("unobserved", unobserved(incident.from, established)),
-        (DETECTION, observed(incident.from, first).saturating_sub(tolerated)),
+        ("unobserved", time.unobserved(incident.from, established)),
+        (DETECTION, time.observed(incident.from, first).saturating_sub(tolerated)),
         (TOLERATE_PAUSES, tolerated),
-        ("failed elections", observed(first, campaigned)),
-        ("pre-vote", observed(campaigned, voted)),
+        ("failed elections", time.observed(first, campaigned)),
+        ("pre-vote", time.observed(campaigned, voted)),
         (VOTES_ON_DISK, disk),
         ("votes under way", voting - disk),
-        (ESTABLISHMENT, observed(era.since, established)),
+        (ESTABLISHMENT, time.observed(era.since, established)),
         (FORMER_LEASE, era.exclusive.map_or(Duration::ZERO, |at| at.since(established))),
     ];
-    phases.into_iter().filter(|(_, took)| took.as_micros() >= 5).collect()
+    phases.into_iter().filter(|(_, took)| *took >= PHASE_MIN).collect()
+}
+
+/// Measures how much of a time in a leader change the members observed.
+struct Observation<'h> {
+    /// The intervals from the start of the change on.
+    intervals: &'h [Interval],
+}
+
+impl Observation<'_> {
+    fn observed(&self, from: Moment, until: Moment) -> Duration {
+        until.since(from) - self.unobserved(from, until)
+    }
+
+    fn unobserved(&self, from: Moment, until: Moment) -> Duration {
+        self.intervals
+            .iter()
+            .take_while(|one| one.from < until)
+            .filter(|one| one.kind == IntervalKind::Unobserved)
+            .map(|one| one.until.min(until).since(one.from.max(from)))
+            .sum()
+    }
 }
 
 /// Returns when a member found the crash that it acts on in `loss`. `None` unless its records show
@@ -84,7 +101,7 @@ pub(crate) fn tolerated_since(history: &History, loss: &Event) -> Option<Moment>
     let own = since_contact.iter().rev().filter(|event| event.record.who == loss.record.who);
     let mut running = own.take_while(|event| !matches!(event.record.fact, Fact::Paused { .. }));
     let found = running.find(|event| event.record.fact.is_crash_evidence())?;
-    Some(found.at).filter(|at| loss.at.since(*at) >= TIME_ERROR)
+    (loss.at.since(found.at) >= TIME_ERROR).then_some(found.at)
 }
 
 /// The longest time that the winner, or a voter that granted its vote, waited for its disk. The

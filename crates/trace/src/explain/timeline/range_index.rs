@@ -54,7 +54,9 @@ fn search(nodes: &[Node], from: Moment, until: Moment, found: &mut Vec<usize>) {
 
     search(earlier, from, until, found);
     if root.from <= until {
-        found.extend((from <= root.until).then_some(root.position));
+        if from <= root.until {
+            found.push(root.position);
+        }
         search(later, from, until, found);
     }
 }

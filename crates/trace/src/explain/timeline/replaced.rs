@@ -24,16 +24,25 @@ fn takeover(former: &History, newer: &History) -> Option<Moment> {
         return None;
     }
 
-    // A member that was left behind may run on for a while, after another has moved.
     let began = newer.eras().first()?.since;
     let ended = former.span().1;
-    let has_moved = |node| {
-        let ends = former.members.processes(node).last().zip(newer.members.processes(node).first());
-        ends.is_some_and(|(before, after)| before.last <= after.first)
-    };
-    let is_silent =
-        former.members.interval().is_some_and(|it| newer.span().1.since(ended) > 3 * it);
-    (ended < began || (is_silent && former.members.nodes().any(has_moved))).then_some(began)
+    if ended < began {
+        return Some(began);
+    }
+
+    // The two overlap, but a member that was left behind may run on for a while. It is a takeover
+    // if `former` has fallen silent since, and one of its members has moved to `newer`.
+    let silence = newer.span().1.since(ended);
+    let is_silent = former.members.interval().is_some_and(|interval| silence > 3 * interval);
+    let has_lost_member = former.members.nodes().any(|node| has_moved(node, former, newer));
+    (is_silent && has_lost_member).then_some(began)
+}
+
+/// Whether the last process of `node` in `former` had ended before its first in `newer` began.
+fn has_moved(node: &Name, former: &History, newer: &History) -> bool {
+    let Some(before) = former.members.processes(node).last() else { return false };
+    let Some(after) = newer.members.processes(node).first() else { return false };
+    before.last <= after.first
 }
 
 /// Whether these are two different bootstraps of one group. A group in another deployment

@@ -97,7 +97,11 @@ impl EraStates<'_> {
             {
                 self.push(event.at, RequestsState::Stopping, None);
             }
-            _ => ThinnedLoop::of(event).into_iter().for_each(|it| self.apply_thinned(it)),
+            _ => {
+                if let Some(thinned) = ThinnedLoop::of(event) {
+                    self.apply_thinned(thinned);
+                }
+            }
         }
 
         if let Some(last) = self.all.last_mut().filter(|last| last.is_of_check()) {
@@ -107,12 +111,11 @@ impl EraStates<'_> {
 
     /// A thinned loop that follows a failed check may hide more of them.
     fn apply_thinned(&mut self, thinned: ThinnedLoop) {
-        let failed = self.all.iter().rfind(|it| it.is_of_check());
-        let Some(failed) = failed.filter(|it| thinned.from.since(it.from) <= LOOP_PERIOD_MAX)
-        else {
-            return;
-        };
-        self.set(thinned.from, RequestsState::CheckFlapping, failed.error.clone());
+        if let Some(failed) = self.all.iter().rfind(|it| it.is_of_check())
+            && thinned.from.since(failed.from) <= LOOP_PERIOD_MAX
+        {
+            self.set(thinned.from, RequestsState::CheckFlapping, failed.error.clone());
+        }
     }
 
     fn set(&mut self, at: Moment, state: RequestsState, error: Option<Name>) {
@@ -143,7 +146,8 @@ impl EraStates<'_> {
             last.until = from;
         }
 
-        let (node, until) = (self.era.leader.clone(), self.era.led_until());
+        let node = self.era.leader.clone();
+        let until = self.era.led_until();
         self.all.push(Serving { node, from, until, state, error, unfit: BTreeSet::new() });
     }
 }

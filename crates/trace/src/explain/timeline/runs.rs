@@ -93,7 +93,9 @@ impl Run {
 
     fn add_progress(&mut self, first: Moment, last: Moment) {
         let (earliest, latest) = self.progress.unwrap_or((first, last));
-        self.progress = Some((first.min(earliest).max(self.from), last.max(latest).max(self.from)));
+        let first = first.min(earliest).max(self.from);
+        let last = last.max(latest).max(self.from);
+        self.progress = Some((first, last));
     }
 
     pub(crate) fn lasted(&self) -> Duration {
@@ -139,17 +141,7 @@ impl Runs {
         match fact {
             // No work runs at the election, so the state is known from here on.
             Fact::Elected { .. } => {}
-            Fact::WorkStarted => {
-                // A sign of life can announce the run just before its start is recorded.
-                let is_early = |run: &mut Run| {
-                    run.end == End::Open && !run.has_start && at.since(run.from) <= CLOCK_ERROR
-                };
-                if self.all.pop_if(is_early).is_some() {
-                    self.unrecorded.pop();
-                }
-                self.close(known, End::Stopped);
-                self.open(at, true);
-            }
+            Fact::WorkStarted => self.apply_start(known, at),
             Fact::WorkEnded { .. } => self.apply_end(known, at),
             Fact::WorkOutcome { ran, failure, .. } => {
                 self.apply_outcome(at, *ran, failure.clone().map_or(End::Finished, End::Failed));
@@ -264,7 +256,8 @@ impl Runs {
             run.end = end;
             run.job = Some(attempt.job.clone());
             run.has_died = attempt.has_died;
-            run.waited = attempt.due.as_ref().and(attempt.ran);
+            // A continuous job may have worked for most of its attempt.
+            run.waited = if attempt.due.is_some() { attempt.ran } else { None };
         }
     }
 
@@ -286,13 +279,34 @@ impl Runs {
     /// Sets how a run of length `ran` ended, or adds the run if its start is not recorded.
     pub(crate) fn apply_outcome(&mut self, at: Moment, ran: Duration, end: End) {
         let began = at.before(ran);
-        match self.all.last_mut().filter(|run| run.end == End::Open || began <= run.until) {
-            Some(run) if run.end == End::Open => (run.until, run.end) = (at, end),
-            Some(run) if run.end == End::Stopped => run.end = end,
-            Some(_) => {}
-            None if self.is_masked => {}
-            None => self.all.push(Run::new(began, at, end)),
+        match self.all.last_mut() {
+            Some(run) if run.end == End::Open => {
+                run.until = at;
+                run.end = end;
+            }
+            // This run has ended already. Only a plain stop leaves open how.
+            Some(run) if began <= run.until => {
+                if run.end == End::Stopped {
+                    run.end = end;
+                }
+            }
+            _ if self.is_masked => {}
+            _ => self.all.push(Run::new(began, at, end)),
         }
+    }
+
+    /// Begins a run. One that is still open has lost the record of its end, and ends at `known`.
+    fn apply_start(&mut self, known: Moment, at: Moment) {
+        // A sign of life can announce the run just before its start is recorded.
+        let announced = self.all.pop_if(|run| {
+            run.end == End::Open && !run.has_start && at.since(run.from) <= CLOCK_ERROR
+        });
+        if announced.is_some() {
+            self.unrecorded.pop();
+        }
+
+        self.close(known, End::Stopped);
+        self.open(at, true);
     }
 
     /// Ends the open run. If no run explains this end, the time since `known` is unrecorded.
@@ -350,17 +364,20 @@ impl Runs {
         if self.all.is_empty() {
             self.open(last_progress, false);
         }
+
         // If the records begin during a run, its first sign can be later than its last progress.
         if let Some(run) = self.all.last_mut().filter(|run| run.end == End::Open && !run.has_start)
         {
             run.from = run.from.min(last_progress);
-            self.unrecorded.iter_mut().for_each(|(_, end)| *end = last_progress.min(*end));
+            self.end_unrecorded_by(last_progress);
         }
+
         // A sign of life that came just before the report has ended the run too late.
         if let Some(run) = self.all.last_mut().filter(|run| run.end == End::Stalled) {
             run.until = run.until.min(last_progress.max(run.from));
             run.has_exact_until |= run.has_start || run.from <= last_progress;
         }
+
         self.close(last_progress, End::Stalled);
         self.is_masked = true;
     }
@@ -368,10 +385,16 @@ impl Runs {
     /// Ends the evidence at `until`. The leader's records are complete up to `recorded`.
     pub(crate) fn finish(&mut self, since: Moment, recorded: Moment, until: Moment) {
         let recorded = self.known.map_or(since, |known| known.max(recorded).min(until));
-        self.unrecorded.iter_mut().for_each(|(_, end)| *end = until.min(*end));
+        self.end_unrecorded_by(until);
         self.unrecorded.push((recorded, until));
         if let Some(run) = self.all.last_mut().filter(|run| run.end == End::Open) {
             run.until = recorded.max(run.from);
+        }
+    }
+
+    fn end_unrecorded_by(&mut self, until: Moment) {
+        for (_, end) in &mut self.unrecorded {
+            *end = until.min(*end);
         }
     }
 
@@ -379,7 +402,8 @@ impl Runs {
     /// lease records the end of its work only when it wakes.
     pub(crate) fn cut(&mut self, until: Moment) {
         if let Some(run) = self.all.last_mut().filter(|run| run.until > until) {
-            (run.until, run.end) = (until.max(run.from), End::Open);
+            run.until = until.max(run.from);
+            run.end = End::Open;
         }
     }
 
@@ -394,7 +418,8 @@ impl Runs {
 
     fn close(&mut self, at: Moment, end: End) {
         if let Some(run) = self.all.last_mut().filter(|run| run.end == End::Open) {
-            (run.until, run.end) = (at.max(run.from), end);
+            run.until = at.max(run.from);
+            run.end = end;
         }
     }
 }

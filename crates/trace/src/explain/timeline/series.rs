@@ -32,23 +32,14 @@ pub(crate) enum Proof {
 /// Returns the unproven parts of `runs`, which are all runs of a group in time order. `crashes`
 /// has the times at which a leader found that a scheduled attempt had crashed.
 pub(crate) fn unproven(runs: &[&Run], proof: Proof, crashes: &[Moment]) -> Vec<(Moment, Moment)> {
-    // A run without a recorded end was lost with its leader. Jobs may have been idle at the time.
-    let is_lost = |at: usize| runs[at].end == End::Open && at + 1 < runs.len();
-    let was_busy = |at: usize| {
-        let found = crashes.get(crashes.partition_point(|found| *found < runs[at].until));
-        proof == Proof::Reports || found.is_some_and(|found| *found <= runs[at + 1].until)
-    };
-    let failed =
-        (0..runs.len()).filter(|at| runs[*at].has_failed() || (is_lost(*at) && was_busy(*at)));
-    let failed = Vec::from_iter(failed);
-    let ran_between = |one: usize, next: usize| -> Duration {
-        runs[one + 1..=next].iter().map(|run| run.lasted()).sum()
-    };
+    let failed = Vec::from_iter((0..runs.len()).filter(|at| {
+        runs[*at].has_failed() || was_lost_at_work(runs[*at], runs.get(at + 1), proof, crashes)
+    }));
 
     let mut found = Unproven { runs, proof, times: Vec::new() };
-    for streak in failed.chunk_by(|one, next| ran_between(*one, *next) <= STREAK_WITHIN) {
+    for streak in failed.chunk_by(|one, next| ran_between(runs, *one, *next) <= STREAK_WITHIN) {
         match *streak {
-            [one, next] if ran_between(one, next) > pair_limit(runs[one], runs[next]) => {
+            [one, next] if ran_between(runs, one, next) > pair_limit(runs[one], runs[next]) => {
                 found.add_series(one, one);
                 found.add_series(next, next);
             }
@@ -57,6 +48,24 @@ pub(crate) fn unproven(runs: &[&Run], proof: Proof, crashes: &[Moment]) -> Vec<(
     }
     found.times.retain(|(from, until)| from < until);
     found.times
+}
+
+/// Whether `run` was lost with its leader while it was busy. Jobs may have been idle at the time,
+/// unless the `next` run found that an attempt had crashed.
+fn was_lost_at_work(run: &Run, next: Option<&&Run>, proof: Proof, crashes: &[Moment]) -> bool {
+    // The last run has no end because it still runs.
+    let Some(next) = next else { return false };
+    if run.end != End::Open {
+        return false;
+    }
+
+    let crash = crashes.get(crashes.partition_point(|found| *found < run.until));
+    proof == Proof::Reports || crash.is_some_and(|found| *found <= next.until)
+}
+
+/// Returns how long the work ran from the end of the run at `one` to the end of that at `next`.
+fn ran_between(runs: &[&Run], one: usize, next: usize) -> Duration {
+    runs[one + 1..=next].iter().map(|run| run.lasted()).sum()
 }
 
 /// Returns the longest running time between two failures that still makes them one series.

@@ -49,7 +49,10 @@ pub fn states(history: &History, at: Moment) -> Vec<MemberState> {
             members.entry(event.node()).or_insert_with(|| MemberState::new(event)).apply(event);
         }
     }
-    members.values_mut().for_each(|state| state.expire(history, at));
+
+    for state in members.values_mut() {
+        state.expire(history, at);
+    }
     members.into_values().collect()
 }
 
@@ -94,17 +97,26 @@ impl MemberState {
 
         if self.role != Some(Role::Stopped) {
             if process.refused_at.is_some_and(|refused| refused <= at) {
-                (self.is_gone, self.is_working) = (true, false);
+                self.is_gone = true;
+                self.is_working = false;
             } else if has_left || (is_silent && is_role_stale) || self.is_deposed(era, at) {
-                (self.role, self.leader, self.is_working) = (None, None, false);
+                self.role = None;
+                self.leader = None;
+                self.is_working = false;
             }
         }
 
         // An agent's state ends with its process, and is unknown where the journal omits lines.
         let has_ended = self.role == Some(Role::Stopped) || self.is_gone || has_left;
         if self.agent.is_some() && (has_ended || is_thinned(history, &self.node, at)) {
-            (self.agent, self.status) = (None, None);
+            self.forget_agent();
         }
+    }
+
+    /// The status text goes too, because it is the same state.
+    fn forget_agent(&mut self) {
+        self.agent = None;
+        self.status = None;
     }
 
     fn is_deposed(&self, era: Option<&Era>, at: Moment) -> bool {
@@ -114,9 +126,11 @@ impl MemberState {
     fn apply(&mut self, event: &Event) {
         let record = &event.record;
         self.last = event.at;
-        if let Some(term) = record.term.filter(|term| self.term.is_none_or(|known| known < *term)) {
-            (self.term, self.voted_for) = (Some(term), None);
+        if record.term > self.term {
+            self.term = record.term;
+            self.voted_for = None;
         }
+
         self.apply_fact(&record.fact);
         if let Some(state) = &record.state {
             self.role = Some(state.role);
@@ -140,7 +154,8 @@ impl MemberState {
                 self.voted_for = Some(candidate.clone());
             }
             Fact::Alive(sign) => {
-                (self.role, self.is_working) = (Some(sign.role), sign.is_working);
+                self.role = Some(sign.role);
+                self.is_working = sign.is_working;
                 self.leader.clone_from(&sign.leader);
             }
             Fact::WorkStarted => self.is_working = true,
@@ -153,7 +168,7 @@ impl MemberState {
             Fact::CollectiveState { status: None, .. } | Fact::Thinned { is_folded: false, .. }
                 if self.agent.is_some() =>
             {
-                (self.agent, self.status) = (None, None);
+                self.forget_agent();
             }
             Fact::WillingnessChanged { willingness, why } => {
                 self.status = Some(why.as_ref().unwrap_or(willingness).clone());

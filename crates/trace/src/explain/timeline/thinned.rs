@@ -3,7 +3,7 @@
 
 use crate::event::Event;
 use crate::moment::Moment;
-use crate::{Fact, Progress};
+use crate::{Fact, Progress, Record};
 
 /// The omitted part of a loop of failures, elections or restarts in one member's journal.
 #[derive(Debug, Clone, Copy)]
@@ -50,34 +50,41 @@ impl ThinnedLoop {
 /// changed in such a range, so a copy of the sign that follows it is accurate.
 pub(crate) fn cut_ranges(events: &mut Vec<Event>, since: Option<Moment>, until: Option<Moment>) {
     for at in 0..events.len() {
-        let Fact::Thinned { lasted, is_steady, .. } = events[at].record.fact else { continue };
+        let marker = &mut events[at];
+        let Fact::Thinned { lasted, is_steady, .. } = &mut marker.record.fact else { continue };
 
-        // The range and its part within the window, each as [start, end].
-        let range = [events[at].at.before(lasted), events[at].at];
-        let part =
-            [range[0].max(since.unwrap_or(range[0])), range[1].min(until.unwrap_or(range[1]))];
-        if part == range || part[0] >= part[1] {
+        let start = marker.at.before(*lasted);
+        let end = marker.at;
+        let cut_start = since.map_or(start, |since| since.max(start));
+        let cut_end = until.map_or(end, |until| until.min(end));
+        let is_whole = cut_start == start && cut_end == end;
+        if is_whole || cut_start >= cut_end {
             continue;
         }
 
-        let marker = &mut events[at];
-        marker.at = part[1];
-        if let Fact::Thinned { lasted, .. } = &mut marker.record.fact {
-            *lasted = part[1].since(part[0]);
-        }
+        marker.at = cut_end;
+        *lasted = cut_end.since(cut_start);
 
-        // The copies omit the work's progress, whose times are relative to the original record.
-        let who = &events[at].record.who;
-        let closing = events[at..]
-            .iter()
-            .find(|it| it.record.who == *who && matches!(it.record.fact, Fact::Alive(_)));
-        let Some(mut record) = closing.map(|event| event.record.clone()) else { continue };
-        if let Fact::Alive(sign) = &mut record.fact
-            && is_steady
-        {
-            sign.progress = Progress::default();
-            let edges = part.into_iter().filter(|edge| !range.contains(edge));
-            events.extend(edges.map(|at| Event { at, record: record.clone() }));
+        if *is_steady && let Some(sign) = closing_sign(&events[at..]) {
+            if cut_start != start {
+                events.push(Event { at: cut_start, record: sign.clone() });
+            }
+            if cut_end != end {
+                events.push(Event { at: cut_end, record: sign });
+            }
         }
     }
+}
+
+/// Returns a copy of the next sign of life by the author of the first event. The copy omits the
+/// work's progress, whose times are relative to the original record.
+fn closing_sign(events: &[Event]) -> Option<Record> {
+    let who = &events.first()?.record.who;
+    let mut records = events.iter().map(|event| &event.record);
+    let mut copy = records.find(|it| it.who == *who && matches!(it.fact, Fact::Alive(_)))?.clone();
+
+    if let Fact::Alive(sign) = &mut copy.fact {
+        sign.progress = Progress::default();
+    }
+    Some(copy)
 }

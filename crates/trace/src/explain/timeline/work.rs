@@ -16,7 +16,7 @@ use crate::Fact;
 use crate::event::Event;
 use crate::moment::Moment;
 
-/// The state of the work. `prevailing` relies on the order of the variants.
+/// The state of the work.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Work {
     Running,
@@ -37,8 +37,31 @@ pub(crate) struct Stretch {
     pub(crate) work: Work,
 }
 
-/// A state, and the start and end of a time in which it applies. Ranges may overlap.
-type Range = (Work, Moment, Moment);
+/// The times in which each state applies. They may overlap.
+#[derive(Default)]
+struct Ranges(Vec<Stretch>);
+
+/// The number of ranges of each state that cover a moment.
+#[derive(Default)]
+struct Coverage {
+    running: i32,
+    unproven: i32,
+    unrecorded: i32,
+    unobserved: i32,
+}
+
+/// The start of a range, with the `step` 1, or its end, with -1.
+struct Edge {
+    at: Moment,
+    work: Work,
+    step: i32,
+}
+
+/// Consecutive stretches from `first` on.
+struct Stretches {
+    first: Moment,
+    all: Vec<Stretch>,
+}
 
 /// Returns consecutive stretches from the first record to the last.
 pub(crate) fn timeline(
@@ -48,83 +71,161 @@ pub(crate) fn timeline(
 ) -> Vec<Stretch> {
     let (first, last) = known.span();
     let proof = proof(known.eras);
-    let mut ranges = Vec::new();
-    let mut add = |work, from, until| ranges.push((work, from, until));
+    let mut ranges = Ranges::default();
 
-    // Collect the runs of each era (leadership), and the times that its records leave open.
     let mut runs = Vec::new();
     for era in known.eras.iter().filter(|era| era.is_established()) {
         runs.extend(&era.runs.all);
-        era.runs.unrecorded.iter().for_each(|(from, until)| add(Work::Unrecorded, *from, *until));
-        add(Work::Unobserved, era.led_until(), era.may_work_until);
-
-        if let Some((from, until)) = unproven_end(era, known.members, proof) {
-            add(Work::Unproven, from, until);
-        }
+        ranges.add_doubts_of_era(era, known.members, proof);
     }
-
-    // A run counts only outside the holes in its leader's records, where it may have failed.
-    let holes = Vec::from_iter(known.eras.iter().flat_map(|era| era.holes.iter().copied()));
-    holes.iter().for_each(|(from, until)| add(Work::Unrecorded, *from, *until));
-    for run in runs.iter().filter(|run| run.is_work()) {
-        let mut from = run.from;
-        let later = &holes[holes.partition_point(|(_, end)| *end <= run.from)..];
-        for (start, end) in later.iter().take_while(|(start, _)| *start < run.until) {
-            add(Work::Running, from, *start);
-            from = *end;
-        }
-        add(Work::Running, from, run.until);
-    }
+    ranges.add_runs(&runs, known.eras);
 
     // Work is unproven around failures, unless another job worked, and while it is silent.
     for (from, until) in unproven(&runs, proof, &crashed_attempts(known.events)) {
-        add(Work::Unproven, from, until);
+        ranges.add(Work::Unproven, from, until);
     }
     for job in jobs.iter().filter(|job| !job.others_worked) {
-        add(Work::Unproven, job.from, job.next_success.map_or(job.until, |at| at.min(job.until)));
+        let until = job.next_success.map_or(job.until, |at| at.min(job.until));
+        ranges.add(Work::Unproven, job.from, until);
     }
     for silence in known.conditions.iter().filter(|it| it.silences_work()) {
-        add(Work::Unproven, silence.from, silence.until.unwrap_or(last));
+        ranges.add(Work::Unproven, silence.from, silence.until.unwrap_or(last));
     }
 
     for blind in intervals.iter().filter(|one| one.kind == IntervalKind::Unobserved) {
-        add(Work::Unobserved, blind.from, blind.until);
+        ranges.add(Work::Unobserved, blind.from, blind.until);
+    }
+    ranges.add_thinned_loops(&runs, known);
+
+    ranges.flatten(first, last)
+}
+
+impl Ranges {
+    fn add(&mut self, work: Work, from: Moment, until: Moment) {
+        self.0.push(Stretch { from, until, work });
     }
 
-    // A journal thins a loop of failures or elections: it replaces the middle with a summary.
-    let failed_runs = Vec::from_iter(runs.iter().filter(|run| run.has_failed()));
-    for thinned in &known.members.thinned {
-        if thinned.has_elections {
-            add(Work::Unrecorded, thinned.from, thinned.until);
+    /// Adds the times that the records of an era (leadership) leave open.
+    fn add_doubts_of_era(&mut self, era: &Era, members: &Members, proof: Proof) {
+        for (from, until) in &era.runs.unrecorded {
+            self.add(Work::Unrecorded, *from, *until);
         }
-
-        // Require a failed run, because `failures` also counts those that stopped no work.
-        let earlier = failed_runs.partition_point(|run| run.from < thinned.until);
-        let failed = failed_runs[..earlier].last();
-        if thinned.failures > 0 && failed.is_some_and(|run| follows_failure(known, run, thinned)) {
-            // The runs next to the omitted range are only partly recorded. Include them, up to the
-            // distance at which two failures count as one series.
-            add(Work::Unproven, thinned.from.before(PAIR_WITHIN), thinned.until.after(PAIR_WITHIN));
+        self.add(Work::Unobserved, era.led_until(), era.may_work_until);
+        if let Some((from, until)) = unproven_end(era, members, proof) {
+            self.add(Work::Unproven, from, until);
         }
     }
 
-    flatten(first, last, &ranges)
+    /// A run counts only outside the holes in its leader's records, where it may have failed.
+    fn add_runs(&mut self, runs: &[&Run], eras: &[Era]) {
+        let holes = Vec::from_iter(eras.iter().flat_map(|era| era.holes.iter().copied()));
+        for (from, until) in &holes {
+            self.add(Work::Unrecorded, *from, *until);
+        }
+
+        for run in runs.iter().filter(|run| run.is_work()) {
+            let mut from = run.from;
+            let later = &holes[holes.partition_point(|(_, end)| *end <= run.from)..];
+            for (start, end) in later.iter().take_while(|(start, _)| *start < run.until) {
+                self.add(Work::Running, from, *start);
+                from = *end;
+            }
+            self.add(Work::Running, from, run.until);
+        }
+    }
+
+    /// A journal thins a loop of failures or elections: it replaces the middle with a summary.
+    fn add_thinned_loops(&mut self, runs: &[&Run], known: Leaderships<'_>) {
+        let failed_runs = Vec::from_iter(runs.iter().filter(|run| run.has_failed()));
+        for thinned in &known.members.thinned {
+            if thinned.has_elections {
+                self.add(Work::Unrecorded, thinned.from, thinned.until);
+            }
+
+            // Require a failed run, because `failures` also counts those that stopped no work.
+            let earlier = failed_runs.partition_point(|run| run.from < thinned.until);
+            if thinned.failures > 0
+                && let Some(failed) = failed_runs[..earlier].last()
+                && follows_failure(known, failed, thinned)
+            {
+                // The runs next to the omitted range are only partly recorded. Include them, up to
+                // the distance at which two failures count as one series.
+                let from = thinned.from.before(PAIR_WITHIN);
+                self.add(Work::Unproven, from, thinned.until.after(PAIR_WITHIN));
+            }
+        }
+    }
+
+    /// Turns the ranges into consecutive stretches from `first` to `last`.
+    fn flatten(self, first: Moment, last: Moment) -> Vec<Stretch> {
+        let mut edges = Vec::new();
+        for Stretch { from, until, work } in self.0 {
+            let (from, until) = (from.max(first), until.min(last));
+            if from < until {
+                edges.push(Edge { at: from, work, step: 1 });
+                edges.push(Edge { at: until, work, step: -1 });
+            }
+        }
+        edges.sort_unstable_by_key(|edge| edge.at);
+
+        let mut stretches = Stretches { first, all: Vec::new() };
+        let mut coverage = Coverage::default();
+        for edge in edges {
+            stretches.extend(edge.at, coverage.prevailing());
+            coverage.apply(&edge);
+        }
+        stretches.extend(last, Work::Idle);
+        stretches.all
+    }
+}
+
+impl Coverage {
+    fn apply(&mut self, edge: &Edge) {
+        match edge.work {
+            Work::Running => self.running += edge.step,
+            Work::Unproven => self.unproven += edge.step,
+            Work::Unrecorded => self.unrecorded += edge.step,
+            Work::Unobserved => self.unobserved += edge.step,
+            Work::Idle => {}
+        }
+    }
+
+    /// `Unproven` counts only where work ran or may have run unrecorded: the pause between two
+    /// failed runs stays idle.
+    fn prevailing(&self) -> Work {
+        if self.unproven > 0 && (self.running > 0 || self.unrecorded > 0) {
+            Work::Unproven
+        } else if self.running > 0 {
+            Work::Running
+        } else if self.unrecorded > 0 {
+            Work::Unrecorded
+        } else if self.unobserved > 0 {
+            Work::Unobserved
+        } else {
+            Work::Idle
+        }
+    }
+}
+
+impl Stretches {
+    /// Gives the time from the end of the last stretch to `until`, if there is any, this state.
+    fn extend(&mut self, until: Moment, work: Work) {
+        let from = self.all.last().map_or(self.first, |last| last.until);
+        if until <= from {
+            return;
+        }
+
+        match self.all.last_mut() {
+            Some(last) if last.work == work => last.until = until,
+            _ => self.all.push(Stretch { from, until, work }),
+        }
+    }
 }
 
 /// Lets the admission of requests decide, wherever the work of a leader with a `Requests` ran.
 pub(crate) fn with_requests(work: &[Stretch], servings: &[Serving]) -> Vec<Stretch> {
-    let mut stretches = Vec::<Stretch>::new();
-
-    // Appends a stretch from the end of the last one, unless it would be empty.
     let first = work.first().map_or(Moment(0), |it| it.from);
-    let mut extend = |until: Moment, work: Work| {
-        let from = stretches.last().map_or(first, |last| last.until);
-        match stretches.last_mut() {
-            _ if until <= from => {}
-            Some(last) if last.work == work => last.until = until,
-            _ => stretches.push(Stretch { from, until, work }),
-        }
-    };
+    let mut stretches = Stretches { first, all: Vec::new() };
 
     for &Stretch { from, until, work } in work {
         if matches!(work, Work::Running | Work::Unproven) {
@@ -134,14 +235,15 @@ pub(crate) fn with_requests(work: &[Stretch], servings: &[Serving]) -> Vec<Stret
                     RequestsState::CheckFlapping => Work::Unproven,
                     _ => Work::Idle,
                 };
-                extend(serving.from, work);
-                extend(serving.until.min(until), decided);
+                stretches.extend(serving.from, work);
+                stretches.extend(serving.until.min(until), decided);
             }
         }
-        extend(until, work);
+        stretches.extend(until, work);
     }
 
     // The last record of all may be the one that ends a gap.
+    let mut stretches = stretches.all;
     let resumed = servings.last().filter(|it| it.state == RequestsState::Admitted);
     if let Some((last, resumed)) = stretches.last().zip(resumed)
         && last.work == Work::Idle
@@ -154,12 +256,13 @@ pub(crate) fn with_requests(work: &[Stretch], servings: &[Serving]) -> Vec<Stret
 
 /// Returns the times at which a leader found that a scheduled attempt had crashed.
 fn crashed_attempts(events: &[Event]) -> Vec<Moment> {
-    let is_crash = |event: &&Event| {
-        let Fact::JobAttempt(attempt) = &event.record.fact else { return false };
-        let reason = attempt.reason.as_ref().map(JobOutcome::of);
-        attempt.due.is_some() && reason == Some(JobOutcome::Crashed)
-    };
-    events.iter().filter(is_crash).map(|event| event.at).collect()
+    events.iter().filter(|event| is_crash(&event.record.fact)).map(|event| event.at).collect()
+}
+
+fn is_crash(fact: &Fact) -> bool {
+    let Fact::JobAttempt(attempt) = fact else { return false };
+    let reason = attempt.reason.as_ref().map(JobOutcome::of);
+    attempt.due.is_some() && reason == Some(JobOutcome::Crashed)
 }
 
 /// Returns the time before a forced end in which the work may already have been stuck. An end is
@@ -198,33 +301,6 @@ fn follows_failure(known: Leaderships<'_>, failed: &Run, thinned: &ThinnedLoop) 
     })
 }
 
-/// Turns overlapping ranges into consecutive stretches from `first` to `last`.
-fn flatten(first: Moment, last: Moment, ranges: &[Range]) -> Vec<Stretch> {
-    // An edge adds 1 or -1 to the open ranges of a state. The one at `last` only ends a stretch.
-    let mut edges = vec![(last, Work::Running, 0)];
-    for &(work, from, until) in ranges {
-        if from.max(first) < until.min(last) {
-            edges.extend([(from.max(first), work, 1), (until.min(last), work, -1)]);
-        }
-    }
-    edges.sort_unstable_by_key(|(at, ..)| *at);
-
-    let mut stretches = Vec::<Stretch>::new();
-    let mut open = [0; 4];
-    let mut from = first;
-    for (until, kind, step) in edges {
-        let work = prevailing(open.map(|count| count > 0));
-        match stretches.last_mut() {
-            _ if until == from => {}
-            Some(last) if last.work == work => last.until = until,
-            _ => stretches.push(Stretch { from, until, work }),
-        }
-        open[kind as usize] += step;
-        from = until;
-    }
-    stretches
-}
-
 /// Returns how this group's work shows that it succeeds.
 fn proof(eras: &[Era]) -> Proof {
     if eras.iter().any(|era| era.runs.has_jobs()) {
@@ -233,18 +309,6 @@ fn proof(eras: &[Era]) -> Proof {
         Proof::Reports
     } else {
         Proof::None
-    }
-}
-
-/// `applies` is `[Running, Unproven, Unrecorded, Unobserved]`. `Unproven` counts only where work
-/// ran or may have run unrecorded: the pause between two failed runs stays idle.
-fn prevailing(applies: [bool; 4]) -> Work {
-    match applies {
-        [true, false, ..] => Work::Running,
-        [true, true, ..] | [_, true, true, _] => Work::Unproven,
-        [_, _, true, _] => Work::Unrecorded,
-        [.., true] => Work::Unobserved,
-        _ => Work::Idle,
     }
 }
 
