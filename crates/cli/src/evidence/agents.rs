@@ -16,7 +16,8 @@ use super::input::{CONVENTIONS, warn};
 pub(crate) const LOSS_NOTE: &str =
     "Calls may be missing: some work was killed or cancelled, or has not ended yet.";
 
-pub(crate) const SAMPLING_NOTE: &str = "Calls may be missing: the traces are sampled. For exact totals, keep every trace with a model call.";
+pub(crate) const SAMPLING_NOTE: &str = "Calls may be missing: the traces are sampled. \
+    For exact totals, keep every trace with a model call.";
 
 /// Groups `acts` into requests. One that is still waiting counts as waiting until the input ends.
 pub(crate) fn requests_until_end(acts: &[Act], notes: &Notes) -> Vec<agents::Request> {
@@ -47,14 +48,18 @@ pub(crate) fn note_limit(
 
 /// Adds to an error that what it misses may be among the spans that were left out.
 pub(crate) fn with_left_out(error: String, notes: &Notes) -> String {
-    notes.left_out_note().into_iter().fold(error, |error, note| format!("{error}. But {note}"))
+    match notes.left_out_note() {
+        Some(note) => format!("{error}. But {note}"),
+        None => error,
+    }
 }
 
 /// Formats an error with what was wanted, what the input has, and the supported conventions.
 pub(crate) fn not_found(wanted: &str, acts: &[Act], notes: &Notes) -> String {
     let agents = acts.iter().filter(|act| matches!(act.kind, Kind::Worked | Kind::Asked)).count();
-    let found = [(agents, "agent span"), (acts.len() - agents, "task span")];
-    let found = found.map(|(count, what)| pluralize(count as u64, what)).join(" and ");
+    let agent_spans = pluralize(agents as u64, "agent span");
+    let task_spans = pluralize((acts.len() - agents) as u64, "task span");
+    let found = format!("{agent_spans} and {task_spans}");
     with_left_out(format!("no {wanted} found: the input has {found}; {CONVENTIONS}"), notes)
 }
 
@@ -89,33 +94,52 @@ impl CallTotals {
         self.has_loss || self.is_sampled || self.is_truncated
     }
 
+    fn is_lower_bound(&self) -> bool {
+        self.lacks_calls() || self.without_usage > 0
+    }
+
     /// Returns a row of the `costs` table.
     pub(crate) fn cells(&self, name: &str) -> Vec<String> {
-        let CallTotals { cost, without_usage, .. } = self;
-        let lacks_calls = self.lacks_calls();
-        let bound = if lacks_calls { "at least " } else { "" };
-
-        // Index 0 has the input tokens, and index 1 the output tokens.
-        let tokens = |at: usize| match (cost.tokens, without_usage) {
-            // No tokens, as for a tool. If calls are missing, only a successful call proves that.
-            ([0, 0], 0) if cost.calls > cost.failed || !lacks_calls => "-".to_owned(),
-            (tokens, _) if lacks_calls => format!("{bound}{}", tokens[at]),
-            (tokens, 0) => tokens[at].to_string(),
-            (tokens, _) if tokens[at] == 0 => "unknown".to_owned(),
-            (tokens, _) => format!("{} + unknown", tokens[at]),
-        };
-
-        let bound = if lacks_calls || *without_usage > 0 { "at least " } else { "" };
-        let money =
-            cost.money.iter().map(|(currency, amount)| format!("{bound}{amount:.6} {currency}"));
+        let cost = &self.cost;
+        let [input_tokens, output_tokens] = cost.tokens;
         vec![
             name.to_owned(),
             cost.calls.to_string(),
             cost.failed.to_string(),
-            tokens(0),
-            tokens(1),
+            self.tokens_cell(input_tokens),
+            self.tokens_cell(output_tokens),
             format!("{:.2} s", cost.took.as_secs_f64()),
-            money.collect::<Vec<_>>().join(" "),
+            self.money_cell(),
         ]
+    }
+
+    fn tokens_cell(&self, tokens: u64) -> String {
+        if self.uses_no_tokens() {
+            "-".to_owned()
+        } else if self.lacks_calls() {
+            format!("at least {tokens}")
+        } else if self.without_usage == 0 {
+            tokens.to_string()
+        } else if tokens == 0 {
+            "unknown".to_owned()
+        } else {
+            format!("{tokens} + unknown")
+        }
+    }
+
+    /// Whether the calls use no tokens, as a tool's. If calls are missing, only a successful call
+    /// proves that.
+    fn uses_no_tokens(&self) -> bool {
+        let has_success = self.cost.calls > self.cost.failed;
+        self.cost.tokens == [0, 0]
+            && self.without_usage == 0
+            && (has_success || !self.lacks_calls())
+    }
+
+    fn money_cell(&self) -> String {
+        let bound = if self.is_lower_bound() { "at least " } else { "" };
+        let money = self.cost.money.iter();
+        let amounts = money.map(|(currency, amount)| format!("{bound}{amount:.6} {currency}"));
+        amounts.collect::<Vec<_>>().join(" ")
     }
 }

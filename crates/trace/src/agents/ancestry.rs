@@ -1,12 +1,16 @@
-//! Finds the election, leader and job of each agent operation (`Act`) from span parents and links.
+//! Keeps the parents and links of all spans, including those that are no agent's operation (`Act`).
+//! `attribution.rs` derives each act's election, leader and job from them.
+
+mod attribution;
 
 use std::collections::{HashMap, HashSet};
 use std::iter::successors;
 use std::ops::Range;
 
+use super::DEPTH_MAX;
+use super::act::SpanKey;
 use super::bounded::Period;
-use super::spool::{Ids, Key, Spool};
-use super::{Act, DEPTH_MAX, Kind, marks};
+use super::spool::{Ids, Spool};
 use crate::name::{Name, Names};
 use crate::span::{self, Span};
 use crate::value::Fields;
@@ -17,7 +21,7 @@ const SPANS_MAX: usize = 5 << 20;
 /// leadership. A task may wait for days between its steps.
 const DISTANCE_MAX: u64 = 7 * 86_400 * 1_000_000_000;
 
-/// The leadership that a span names. `leader` and `job` include their prefixes from `marks.rs`.
+/// The leadership that a span names.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
 struct Authority {
     election: Option<Name>,
@@ -37,7 +41,7 @@ struct Class {
 
 #[derive(Debug)]
 struct Entry {
-    key: Key,
+    key: SpanKey,
     parent: u64,
     /// The parent's position among the sorted spans of the trace, or `u32::MAX` without one.
     above: u32,
@@ -55,7 +59,7 @@ pub(super) struct Ancestry {
     /// The positions of each trace's spans, once they are sorted.
     traces: Vec<(u128, Range<usize>)>,
     /// The links of the spans that name no election.
-    links: HashMap<Key, Vec<Key>>,
+    links: HashMap<SpanKey, Vec<SpanKey>>,
     /// Whether the input has any span of a member (`raft.*`).
     has_members: bool,
     /// Whether a span that may matter was dropped at a limit.
@@ -76,14 +80,15 @@ impl Ancestry {
         });
 
         // Jaeger's older API drops the attributes of links, so their targets are needed.
-        let links = span::links(fields).filter(|_| election.is_none());
-        let links = links.map(|link| (link.trace, link.id)).collect();
+        let mut links = Vec::new();
+        if election.is_none() {
+            links.extend(span::links(fields).map(|to| SpanKey { trace: to.trace, id: to.id }));
+        }
 
-        let mut mark = |prefix, key| Some(names.get(&[prefix, text(key)?].concat()));
         let authority = Authority {
-            leader: mark(marks::LEADER, "raft.node.id"),
-            job: mark(marks::JOB, "raft.job.name"),
             election: election.map(|id| names.get(id)),
+            leader: text("raft.node.id").map(|leader| names.get(leader)),
+            job: text("raft.job.name").map(|job| names.get(job)),
         };
 
         self.has_members |= span.name.starts_with("raft.");
@@ -98,7 +103,8 @@ impl Ancestry {
             is_below_member: authority.job.is_some() && text("raft.link.authorized_by").is_some(),
             authority,
         });
-        self.spool.add(&Ids { key: (span.trace, span.id), parent: span.parent, class, links });
+        let key = SpanKey { trace: span.trace, id: span.id };
+        self.spool.add(&Ids { key, parent: span.parent, class, links });
     }
 
     fn index_of(&mut self, class: Class) -> u32 {
@@ -114,7 +120,7 @@ impl Ancestry {
         let spool = std::mem::take(&mut self.spool);
         self.load_from(&spool, traces);
 
-        let targets = self.links.values().flatten().map(|(trace, _)| *trace);
+        let targets = self.links.values().flatten().map(|target| target.trace);
         let targets = targets.filter(|trace| !traces.contains(trace)).collect();
         self.load_from(&spool, &targets);
         self.sort();
@@ -126,7 +132,7 @@ impl Ancestry {
         }
 
         let read = spool.read(|Ids { key, parent, class, links }| {
-            if !traces.contains(&key.0) {
+            if !traces.contains(&key.trace) {
                 return;
             }
             if self.spans.len() == SPANS_MAX {
@@ -144,118 +150,33 @@ impl Ancestry {
         self.is_incomplete |= read.is_err() || spool.has_dropped;
     }
 
+    /// Sorts the spans by trace and id, and finds the position of each span's parent.
     fn sort(&mut self) {
-        self.spans.sort_unstable_by_key(|span| span.key.0);
+        self.spans.sort_unstable_by_key(|span| span.key.trace);
+
         let mut offset = 0;
-        for trace in self.spans.chunk_by_mut(|one, next| one.key.0 == next.key.0) {
-            trace.sort_unstable_by_key(|span| span.key.1);
+        for trace in self.spans.chunk_by_mut(|one, next| one.key.trace == next.key.trace) {
+            trace.sort_unstable_by_key(|span| span.key.id);
             for at in 0..trace.len() {
                 if let Some(above) = position(trace, trace[at].parent) {
                     trace[at].above = above as u32;
                 }
             }
-            self.traces.push((trace[0].key.0, offset..offset + trace.len()));
+            self.traces.push((trace[0].key.trace, offset..offset + trace.len()));
             offset += trace.len();
         }
     }
 
-    /// Returns `id` and the ids above it. The last one may be of a span that was not exported.
-    pub(super) fn ids(&self, trace: u128, id: u64) -> impl Iterator<Item = u64> {
-        let parents = self.chain((trace, id));
-        std::iter::once(id).chain(parents.map(|span| span.parent)).filter(|id| *id != 0)
+    /// Returns `key` and the spans above it. The last one may not have been exported.
+    pub(super) fn lineage(&self, key: SpanKey) -> impl Iterator<Item = SpanKey> {
+        let parents = self.chain(key).map(move |span| SpanKey { id: span.parent, ..key });
+        std::iter::once(key).chain(parents).filter(|span| span.id != 0)
     }
 
     /// Returns the names of the jobs that have spans in `traces`.
-    pub(super) fn jobs_in(&self, traces: &HashSet<u128>) -> HashSet<&str> {
-        let spans = self.spans.iter().filter(|span| traces.contains(&span.key.0));
-        let jobs = spans.filter_map(|span| self.class(span).authority.job.as_ref());
-        jobs.filter_map(|job| job.strip_prefix(marks::JOB)).collect()
-    }
-
-    /// Gives the acts their election and job, and marks those that lost an ancestor. `parents` has
-    /// the position of the nearest act above each.
-    pub(super) fn attribute(&self, acts: &mut [Act], parents: &[Option<usize>]) {
-        let has_jobs = self.classes.iter().any(|class| class.authority.job.is_some());
-        let mut detached = Vec::new();
-        for at in 0..acts.len() {
-            // Skip waits and events of tasks. Also skip a nested act that has nothing to inherit:
-            // it names its election and who performed it (`by`), and there are no jobs.
-            let is_complete = acts[at].election.is_some() && acts[at].by.is_some() && !has_jobs;
-            if !acts[at].is_work() || is_complete && parents[at].is_some() {
-                continue;
-            }
-
-            // A task outlives the leadership in which it was announced, so nothing is inherited
-            // from the announcement or from the spans above it.
-            let above = successors(parents[at], |at| parents[*at]).take(DEPTH_MAX);
-            let announcement = above.map(|at| &acts[at]).find(|act| act.kind == Kind::Announced);
-            let limit = announcement.map(Act::key);
-            let act = &mut acts[at];
-            let chain = self.chain(act.key()).take_while(|span| Some(span.key) != limit);
-            let chain: Vec<&Entry> = chain.collect();
-
-            let Authority { election, leader, job } = self.authority(&chain);
-            act.election = election;
-            if let Some(job) = job {
-                act.mark(job);
-            }
-            let is_topmost = parents[at].is_none() && act.task.is_none();
-            if let Some(leader) = leader.filter(|_| is_topmost || act.by.is_none()) {
-                act.mark(leader);
-            }
-            if let Some(top) = chain.last().filter(|top| is_topmost && top.parent != 0) {
-                detached.push((at, *top));
-            }
-        }
-        self.mark_orphans(acts, &detached);
-    }
-
-    /// Marks as orphans the acts whose missing ancestor was lost, and not just exported elsewhere.
-    /// `detached` pairs each act with its topmost exported ancestor, if that still has a parent.
-    fn mark_orphans(&self, acts: &mut [Act], detached: &[(usize, &Entry)]) {
-        let traces: HashSet<u128> = detached.iter().map(|(_, top)| top.key.0).collect();
-        let of_tasks = acts.iter().filter(|act| act.task.is_some() && traces.contains(&act.trace));
-
-        // A missing span above a task is its announcement or its submitter, and hides no call.
-        let mut above_tasks: HashMap<u128, HashSet<u64>> = HashMap::new();
-        for act in of_tasks {
-            above_tasks.entry(act.trace).or_default().extend(self.ids(act.trace, act.id).last());
-        }
-
-        let orphan = Name::from(marks::ORPHAN);
-        for (at, top) in detached {
-            let class = self.class(top);
-            let is_lost = match above_tasks.get(&top.key.0) {
-                Some(harmless) => !harmless.contains(&top.parent),
-                // The missing parent is a member's span, and the input has none of those at all.
-                None if !self.has_members && class.is_below_member => false,
-                None if class.authority.election.is_some() => true,
-                // Outside a leader's work, an agent's caller may simply export elsewhere.
-                None => {
-                    self.has_members
-                        && !class.is_receiver
-                        && matches!(acts[*at].kind, Kind::Model | Kind::Tool)
-                }
-            };
-            if is_lost {
-                acts[*at].mark(orphan.clone());
-            }
-        }
-    }
-
-    /// The nearest span with an election decides, and an ancestor comes before any link.
-    fn authority(&self, chain: &[&Entry]) -> Authority {
-        let mut found = Authority::default();
-        for span in chain {
-            found.inherit_from(&self.class(span).authority);
-        }
-        if found.election.is_none() {
-            let targets = chain.iter().filter_map(|span| self.links.get(&span.key)).flatten();
-            for span in targets.flat_map(|target| self.chain(*target)) {
-                found.inherit_from(&self.class(span).authority);
-            }
-        }
-        found
+    pub(super) fn jobs_in(&self, traces: &HashSet<u128>) -> HashSet<&Name> {
+        let spans = self.spans.iter().filter(|span| traces.contains(&span.key.trace));
+        spans.filter_map(|span| self.class(span).authority.job.as_ref()).collect()
     }
 
     fn class(&self, span: &Entry) -> &Class {
@@ -263,28 +184,18 @@ impl Ancestry {
     }
 
     /// Returns the span `key` and its exported ancestors, the nearest first.
-    fn chain(&self, key: Key) -> impl Iterator<Item = &Entry> {
-        let trace = self.traces.binary_search_by_key(&key.0, |(trace, _)| *trace);
+    fn chain(&self, key: SpanKey) -> impl Iterator<Item = &Entry> {
+        let trace = self.traces.binary_search_by_key(&key.trace, |(trace, _)| *trace);
         let spans = &self.spans[trace.map_or(0..0, |at| self.traces[at].1.clone())];
-        let first = position(spans, key.1).map(|at| &spans[at]);
+        let first = position(spans, key.id).map(|at| &spans[at]);
         successors(first, |span| spans.get(span.above as usize)).take(DEPTH_MAX)
     }
 }
 
 /// Finds the span `id` among the sorted spans of one trace. The id 0 means no span.
 fn position(trace: &[Entry], id: u64) -> Option<usize> {
-    trace.binary_search_by_key(&id, |span| span.key.1).ok().filter(|_| id != 0)
-}
-
-impl Authority {
-    /// Fills the gaps from `outer`, unless that belongs to another leadership.
-    fn inherit_from(&mut self, outer: &Authority) {
-        if self.election.is_none() {
-            self.election.clone_from(&outer.election);
-        }
-        if outer.election.is_none() || outer.election == self.election {
-            self.leader = self.leader.take().or_else(|| outer.leader.clone());
-            self.job = self.job.take().or_else(|| outer.job.clone());
-        }
+    if id == 0 {
+        return None;
     }
+    trace.binary_search_by_key(&id, |span| span.key.id).ok()
 }

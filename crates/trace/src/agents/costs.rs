@@ -1,9 +1,10 @@
 //! Sums tokens and money by agent, model and leadership.
 
+use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::{Act, Ancestors, Kind};
+use super::{Act, Ancestors};
 use crate::{Name, OrderBy};
 
 /// The usage and cost of models and tools.
@@ -41,6 +42,13 @@ pub struct Cost {
     pub money: BTreeMap<Name, f64>,
 }
 
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct RowKey {
+    agent: Option<Name>,
+    of: Name,
+    election: Option<Name>,
+}
+
 impl Costs {
     /// Sums the usage and cost of `acts`, the recorded operations of agents.
     #[must_use]
@@ -52,23 +60,21 @@ impl Costs {
     #[must_use]
     pub fn of_matching(acts: &[Act], matches: impl Fn(&Act) -> bool) -> Costs {
         let ancestors = Ancestors::of(acts);
-        let mut rows: BTreeMap<(Option<Name>, Name, Option<Name>), Cost> = BTreeMap::new();
+        let mut sums: BTreeMap<RowKey, Cost> = BTreeMap::new();
         for act in acts.iter().filter(|act| matches(act)) {
-            let is_call = matches!(act.kind, Kind::Model | Kind::Tool);
-            let has_usage = is_call || act.tokens != [0, 0] || act.cost.is_some();
-            let Some(of) = act.about.clone().filter(|_| has_usage) else { continue };
-            let agent = ancestors.find(act, |act| act.by.clone());
-            let election = ancestors.find(act, |act| act.election.clone());
-            rows.entry((agent, of, election)).or_default().add(act);
+            let has_usage = act.is_model_or_tool() || act.tokens != [0, 0] || act.cost.is_some();
+            if has_usage && let Some(of) = act.about.clone() {
+                let agent = ancestors.performer(act);
+                let election = ancestors.find(act, |act| act.election.clone());
+                sums.entry(RowKey { agent, of, election }).or_default().add(act);
+            }
         }
-        let row = |((agent, of, election), cost)| Row { agent, of, election, cost };
-        let mut rows: Vec<Row> = rows.into_iter().map(row).collect();
-        rows.order_by(|one, other| {
-            let money = |row: &Row| row.cost.money.values().sum::<f64>();
-            money(other)
-                .total_cmp(&money(one))
-                .then_with(|| other.cost.tokens.cmp(&one.cost.tokens))
-        });
+
+        let mut rows: Vec<Row> = sums
+            .into_iter()
+            .map(|(RowKey { agent, of, election }, cost)| Row { agent, of, election, cost })
+            .collect();
+        rows.order_by(|one, other| other.cost.compare(&one.cost));
         Costs { rows }
     }
 
@@ -104,8 +110,13 @@ impl Cost {
     }
 
     pub(super) fn add(&mut self, act: &Act) {
-        let (failed, money) = (u64::from(act.error.is_some()), BTreeMap::new());
-        self.merge(&Cost { calls: 1, failed, tokens: act.tokens, took: act.took(), money });
+        self.merge(&Cost {
+            calls: 1,
+            failed: u64::from(act.error.is_some()),
+            tokens: act.tokens,
+            took: act.took(),
+            money: BTreeMap::new(),
+        });
         if let Some((amount, currency)) = &act.cost {
             *self.money.entry(currency.clone()).or_default() += amount;
         }
@@ -115,5 +126,18 @@ impl Cost {
         let mut cost = Cost::default();
         acts.into_iter().for_each(|act| cost.add(act));
         cost
+    }
+
+    /// Returns the sum of input and output tokens.
+    pub(crate) fn total_tokens(&self) -> u64 {
+        let [input, output] = self.tokens;
+        input.saturating_add(output)
+    }
+
+    /// Compares by money, whatever its currency, and then by tokens.
+    fn compare(&self, other: &Cost) -> Ordering {
+        let own_money: f64 = self.money.values().sum();
+        let other_money: f64 = other.money.values().sum();
+        own_money.total_cmp(&other_money).then_with(|| self.tokens.cmp(&other.tokens))
     }
 }

@@ -1,15 +1,17 @@
 //! Finds the attempts at a task's steps whose spans are missing.
 //!
 //! An attempt leaves up to three acts: the leader's `Awarded`, the leader's span of the step, for
-//! which `Act::step` is `Some`, and the worker's own `Worked`. `mark` infers lost attempts from the
-//! acts that are missing. `mark_reported` uses the reports of a new leader that resumed the task.
+//! which `Act::step` is `Some`, and the worker's own `Worked`. `mark_inferred` finds lost attempts
+//! by the acts that are missing. `mark_reported` uses the reports of a new leader that resumed the
+//! task.
 
 use std::collections::{HashMap, HashSet};
 use std::time::Duration;
 
+use super::act::SpanKey;
 use super::awards::lost_awards;
-use super::notes::Note;
-use super::{Act, Kind, grouping, marks};
+use super::notes::{Note, NoteKind};
+use super::{Act, Kind, grouping};
 use crate::OrderBy;
 use crate::name::{Name, Names};
 use crate::span::Span;
@@ -21,7 +23,8 @@ pub(super) struct Report {
     at: u64,
     task: Name,
     election: Name,
-    attempt: Name,
+    attempt: u64,
+    step: Name,
 }
 
 impl Report {
@@ -31,12 +34,12 @@ impl Report {
         }
 
         let text = |key| span.attributes.text(key);
-        let number = span.attributes.number("raft.step.attempt")?;
         Some(Report {
             at: span.start,
             task: names.get(text("raft.step.task")?),
             election: names.get(text("raft.election.id")?),
-            attempt: names.get(&format!("attempt {number} of {}", text("raft.step.name")?)),
+            attempt: span.attributes.number("raft.step.attempt")?,
+            step: names.get(text("raft.step.name")?),
         })
     }
 }
@@ -52,16 +55,16 @@ pub(super) fn mark_reported(acts: &mut [Act], mut reports: Vec<Report>) -> Vec<N
     }
 
     let mut notes = Vec::new();
-    for Report { at, task, election, attempt } in reports {
+    for Report { at, task, election, attempt, step } in reports {
         let Some(takeover) = takeovers.get_mut(&(Some(task), Some(election))) else { continue };
-        takeover.mark(marks::LOST.into());
+        takeover.has_lost_spans = true;
         notes.push(Note {
             trace: takeover.trace,
             span: takeover.id,
             at,
-            kind: "step_lost",
+            kind: NoteKind::StepLost,
             by: takeover.by.clone(),
-            about: Some(attempt),
+            about: Some(format!("attempt {attempt} of {}", &*step).as_str().into()),
             error: None,
             took: Duration::ZERO,
         });
@@ -70,35 +73,46 @@ pub(super) fn mark_reported(acts: &mut [Act], mut reports: Vec<Report>) -> Vec<N
 }
 
 /// Marks the `Awarded` act of each lost attempt, and gives its election to its exported calls.
-pub(super) fn mark(acts: &mut [Act]) {
+pub(super) fn mark_inferred(acts: &mut [Act]) {
     // Only a worker that has exported some span can be expected to have one for each attempt.
     let agents = acts.iter().filter(|act| act.kind == Kind::Worked && act.step().is_none());
     let traced: HashSet<Name> = agents.filter_map(|act| act.about.clone()).collect();
-    let lost = Name::from(marks::LOST);
 
     let traces = unbalanced_traces(acts, &traced);
     let positions = (0..acts.len()).filter(|at| traces.contains(&acts[*at].trace)).collect();
     for request in grouping::group_some(acts, positions) {
         let awards = lost_awards(acts, &request, &traced);
         for at in &awards {
-            acts[*at].mark(lost.clone());
+            acts[*at].has_lost_spans = true;
         }
-        if request.iter().any(|at| acts[*at].is_orphan()) {
+        if request.iter().any(|at| acts[*at].is_orphan) {
             attribute_orphans(acts, &request, &awards);
         }
+    }
+}
+
+/// The numbers of one worker's acts in one trace.
+#[derive(Default)]
+struct Counts {
+    awards: usize,
+    /// The leader's spans of steps that succeeded.
+    steps: usize,
+    /// The worker's own spans.
+    works: usize,
+}
+
+impl Counts {
+    /// Whether each award has its step and, if the worker exports spans, its work.
+    fn pair_up(&self, worker: &Name, traced: &HashSet<Name>) -> bool {
+        self.awards == 0
+            || (self.awards == self.steps
+                && (self.awards == self.works || !traced.contains(worker)))
     }
 }
 
 /// Returns the traces in which awards, steps and workers' spans do not pair up. Counting them is
 /// much cheaper than grouping every trace.
 fn unbalanced_traces(acts: &[Act], traced: &HashSet<Name>) -> HashSet<u128> {
-    #[derive(Default)]
-    struct Counts {
-        awards: usize,
-        steps: usize,
-        works: usize,
-    }
-
     let mut workers: HashMap<(u128, &Name), Counts> = HashMap::with_capacity(acts.len() / 4);
     for act in acts {
         let (Kind::Awarded | Kind::Worked | Kind::Asked, Some(worker)) = (act.kind, &act.about)
@@ -111,36 +125,32 @@ fn unbalanced_traces(acts: &[Act], traced: &HashSet<Name>) -> HashSet<u128> {
         counts.works += usize::from(act.step().is_none() && act.kind == Kind::Worked);
     }
 
-    workers.retain(|(_, worker), Counts { awards, steps, works }| {
-        *awards > 0 && (awards != steps || awards != works && traced.contains(*worker))
-    });
-    let with_orphans = acts.iter().filter(|act| act.is_orphan()).map(|act| act.trace);
+    workers.retain(|(_, worker), counts| !counts.pair_up(worker, traced));
+    let with_orphans = acts.iter().filter(|act| act.is_orphan).map(|act| act.trace);
     workers.into_keys().map(|(trace, _)| trace).chain(with_orphans).collect()
 }
 
 /// Gives each orphan, and the acts below it, the election of the attempt that it began in.
 fn attribute_orphans(acts: &mut [Act], task: &[usize], lost: &[usize]) {
-    let mut children: HashMap<(u128, u64), Vec<usize>> = HashMap::new();
-    for at in task {
-        children.entry((acts[*at].trace, acts[*at].parent)).or_default().push(*at);
+    let mut children: HashMap<SpanKey, Vec<usize>> = HashMap::new();
+    for &at in task {
+        children.entry(acts[at].parent_key()).or_default().push(at);
     }
 
-    // Orphans with one parent all go by the start of the earliest, because a worker may go on after
-    // its leader is replaced. The last lost award before that start is preferred to other awards.
-    let mut orphans: Vec<usize> = task.iter().copied().filter(|at| acts[*at].is_orphan()).collect();
-    orphans.order_by_key(|at| acts[*at].start);
-    let mut awards = Vec::from_iter(task.iter().filter(|at| acts[**at].kind == Kind::Awarded));
-    awards.order_by_key(|at| acts[**at].start);
+    let awards = by_start(acts, task, |act| act.kind == Kind::Awarded);
     let is_lost: HashSet<&usize> = lost.iter().collect();
-    let lost = Vec::from_iter(awards.iter().copied().filter(|at| is_lost.contains(at)));
+    let lost: Vec<usize> = awards.iter().copied().filter(|at| is_lost.contains(at)).collect();
 
-    for at in orphans {
+    // Orphans with one parent all go by the start of the earliest, because a worker may go on after
+    // its leader is replaced.
+    for at in by_start(acts, task, |act| act.is_orphan) {
         let orphan = &acts[at];
-        let Some(mut pending) = children.remove(&(orphan.trace, orphan.parent)) else { continue };
-        let award = [&lost, &awards].into_iter().find_map(|all| {
-            all[..all.partition_point(|at| acts[**at].start <= orphan.start)].last().copied()
-        });
-        let election = award.and_then(|at| acts[*at].election.clone());
+        let Some(mut pending) = children.remove(&orphan.parent_key()) else { continue };
+
+        // A lost award is preferred to a later one that has its spans.
+        let award = last_begun_by(orphan.start, acts, &lost)
+            .or_else(|| last_begun_by(orphan.start, acts, &awards));
+        let election = award.and_then(|award| award.election.clone());
 
         while let Some(at) = pending.pop() {
             if acts[at].election.is_none() {
@@ -149,4 +159,17 @@ fn attribute_orphans(acts: &mut [Act], task: &[usize], lost: &[usize]) {
             pending.extend(children.remove(&acts[at].key()).unwrap_or_default());
         }
     }
+}
+
+/// Returns the `positions` of the wanted acts, in the order of their starts.
+fn by_start(acts: &[Act], positions: &[usize], is_wanted: fn(&Act) -> bool) -> Vec<usize> {
+    let mut wanted = Vec::from_iter(positions.iter().copied().filter(|at| is_wanted(&acts[*at])));
+    wanted.order_by_key(|at| acts[*at].start);
+    wanted
+}
+
+/// Returns the last act that began at or before `time`. `positions` are in the order of the starts.
+fn last_begun_by<'a>(time: u64, acts: &'a [Act], positions: &[usize]) -> Option<&'a Act> {
+    let begun = positions.partition_point(|at| acts[*at].start <= time);
+    positions[..begun].last().map(|at| &acts[*at])
 }

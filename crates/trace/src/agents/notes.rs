@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
-use super::Loss;
+use super::act::SpanKey;
 use super::bounded::{Bounded, Dropped, Period, Timed};
 use super::worker_states::WorkerStates;
+use super::{Loss, name_or_unknown};
 use crate::moment::{Moment, spoken};
 use crate::name::{Name, Names};
 use crate::span::{Attributes, Span, StoredSpan};
@@ -14,16 +15,6 @@ pub(super) const SHORTER: &str = "read shorter periods with --since and --until"
 /// The attributes that [`WorkerStates`] reads.
 const STATE_KEYS: [&str; 4] =
     ["gen_ai.agent.name", "agent.instance", "agent.status", "agent.status.interval"];
-
-/// Each span event with its kind in JSON, and the attribute that is its subject.
-const EVENTS: [(&str, &str, &str); 6] = [
-    ("agent.planned", "planned", "agent.plan.steps"),
-    ("agent.reflected", "reflected", "agent.verdict"),
-    ("agent.tool.called", "tool_called", "gen_ai.tool.name"),
-    ("agent.tool.answered", "tool_answered", "gen_ai.tool.name"),
-    ("agent.state.changed", "state_changed", "agent.state"),
-    ("agent.failed", "failed", "error.type"),
-];
 
 /// AI agents' plans, events and worker states, read from spans by [`Reader`](crate::Reader).
 #[derive(Debug, Clone, Default)]
@@ -58,26 +49,42 @@ pub(super) struct Note {
     /// The span that has it; once all is read, the nearest act at or above that span, or 0.
     pub(super) span: u64,
     pub(super) at: u64,
-    /// `plan`, `compensation`, `step_lost`, or the kind of an event.
-    pub(super) kind: &'static str,
+    pub(super) kind: NoteKind,
     pub(super) by: Option<Name>,
     pub(super) about: Option<Name>,
     pub(super) error: Option<Name>,
     pub(super) took: Duration,
 }
 
+/// The notes of one span and one time are listed in this order.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum NoteKind {
+    /// The span undoes an earlier step.
+    Compensation,
+    Failed,
+    /// The span is the making of a plan.
+    Plan,
+    /// A plan is finished.
+    Planned,
+    Reflected,
+    StateChanged,
+    /// A new leader has found an attempt without an outcome.
+    StepLost,
+    ToolAnswered,
+    ToolCalled,
+}
+
 impl Notes {
     /// Says which agent spans were left out at a limit, if any were.
     #[must_use]
     pub fn left_out_note(&self) -> Option<String> {
-        let callers = self.lacks_callers.then(|| {
-            format!(
+        let mut notes = Vec::from_iter(left_out(self.dropped, "agent spans"));
+        if self.lacks_callers {
+            notes.push(format!(
                 "callers may be missing, and calls counted twice, because there are too many spans; \
                  check that TMPDIR has room, or {SHORTER}"
-            )
-        });
-        let notes =
-            Vec::from_iter(left_out(self.dropped, "agent spans").into_iter().chain(callers));
+            ));
+        }
         (!notes.is_empty()).then(|| notes.join(". Also, "))
     }
 
@@ -112,37 +119,24 @@ fn left_out(Dropped { count, until, .. }: Dropped, what: &str) -> Option<String>
 
 impl NoteCollector {
     pub(super) fn add(&mut self, span: &Span<'_>, names: &mut Names, window: Period) {
-        let span_attributes = &span.attributes;
         if span.name == "agent.state" {
             return self.states.add(StoredSpan::of(span, &STATE_KEYS, names), window);
         }
 
-        let mut add = |kind, at, until, attributes: &Attributes<'_>, subject: &str| {
-            let number = || Some(attributes.number(subject)?.to_string());
-            let about = attributes.text(subject).map(str::to_owned).or_else(number);
-            let note = Note {
-                trace: span.trace,
-                span: span.id,
-                at,
-                kind,
-                by: span_attributes.text("gen_ai.agent.name").map(|name| names.get(name)),
-                about: about.map(|about| names.get(&about)),
-                error: attributes.text("error.type").map(|error| names.get(error)),
-                took: Moment(until).since(Moment(at)),
-            };
-            self.events.add(note, window);
-        };
-
-        if span_attributes.text("gen_ai.operation.name") == Some("plan") {
-            add("plan", span.start, span.end, span_attributes, "");
+        let attributes = &span.attributes;
+        if attributes.text("gen_ai.operation.name") == Some("plan") {
+            let plan = Note::of(NoteKind::Plan, span, span.start, attributes, names);
+            let took = Moment(span.end).since(Moment(span.start));
+            self.events.add(Note { took, ..plan }, window);
         }
-        if span_attributes.text("agent.task.compensates").is_some() {
-            add("compensation", span.start, span.start, span_attributes, "agent.task.compensates");
+        if attributes.text("agent.task.compensates").is_some() {
+            let note = Note::of(NoteKind::Compensation, span, span.start, attributes, names);
+            self.events.add(note, window);
         }
 
         for event in &span.events {
-            if let Some((_, kind, subject)) = EVENTS.iter().find(|known| known.0 == event.name) {
-                add(kind, event.at, event.at, &event.attributes, subject);
+            if let Some(kind) = NoteKind::of_event(event.name) {
+                self.events.add(Note::of(kind, span, event.at, &event.attributes, names), window);
             }
         }
     }
@@ -152,9 +146,10 @@ impl NoteCollector {
     }
 
     pub(super) fn finish(self) -> Notes {
-        let (mut notes, mut names) = (Notes::default(), Names::default());
+        let mut notes = Notes::default();
         notes.events = self.events.finish(&mut notes.dropped);
 
+        let mut names = Names::default();
         let states = self.states.finish(&mut notes.dropped_states);
         for state in &states {
             state.restore(&STATE_KEYS, |span| notes.workers.add(span, &mut names));
@@ -176,20 +171,100 @@ impl Timed for StoredSpan {
 }
 
 impl Note {
+    /// Returns a note without a duration. `attributes` are those of `span`, or of its event.
+    fn of(
+        kind: NoteKind,
+        span: &Span<'_>,
+        at: u64,
+        attributes: &Attributes<'_>,
+        names: &mut Names,
+    ) -> Note {
+        Note {
+            trace: span.trace,
+            span: span.id,
+            at,
+            kind,
+            by: span.attributes.text("gen_ai.agent.name").map(|name| names.get(name)),
+            about: kind.subject_key().and_then(|key| text_or_number(attributes, key, names)),
+            error: attributes.text("error.type").map(|error| names.get(error)),
+            took: Duration::ZERO,
+        }
+    }
+
+    pub(super) fn span_key(&self) -> SpanKey {
+        SpanKey { trace: self.trace, id: self.span }
+    }
+
     pub(super) fn sentence(&self) -> String {
-        let name = |name: &Option<Name>| name.as_ref().map_or("(unknown)".into(), Name::to_string);
-        let (by, about) = (name(&self.by), name(&self.about));
+        let by = name_or_unknown(self.by.as_ref());
+        let about = name_or_unknown(self.about.as_ref());
         let text = match self.kind {
-            "plan" => format!("{by} plans for {}", spoken(self.took)),
-            "planned" => format!("{by} has made a plan of {about} steps"),
-            "reflected" => format!("{by} reflects: {about}"),
-            "tool_called" => format!("{by} calls the tool {about}"),
-            "tool_answered" => format!("the tool {about} answers {by}"),
-            "state_changed" => format!("{by} changes its state to {about}"),
-            "step_lost" => format!("{by} finds that {about} was cut off, without an outcome"),
-            "failed" => return format!("{by} goes on after an error: {about}"),
-            _ => format!("COMPENSATES {about}"),
+            NoteKind::Compensation => format!("COMPENSATES {about}"),
+            // Its subject is the error, which is not repeated.
+            NoteKind::Failed => return format!("{by} goes on after an error: {about}"),
+            NoteKind::Plan => format!("{by} plans for {}", spoken(self.took)),
+            NoteKind::Planned => format!("{by} has made a plan of {about} steps"),
+            NoteKind::Reflected => format!("{by} reflects: {about}"),
+            NoteKind::StateChanged => format!("{by} changes its state to {about}"),
+            NoteKind::StepLost => {
+                format!("{by} finds that {about} was cut off, without an outcome")
+            }
+            NoteKind::ToolAnswered => format!("the tool {about} answers {by}"),
+            NoteKind::ToolCalled => format!("{by} calls the tool {about}"),
         };
-        self.error.iter().fold(text, |text, error| format!("{text}, FAILED: {error}"))
+
+        match &self.error {
+            Some(error) => format!("{text}, FAILED: {error}"),
+            None => text,
+        }
+    }
+}
+
+fn text_or_number(attributes: &Attributes<'_>, key: &str, names: &mut Names) -> Option<Name> {
+    match attributes.text(key) {
+        Some(text) => Some(names.get(text)),
+        None => Some(names.get(&attributes.number(key)?.to_string())),
+    }
+}
+
+impl NoteKind {
+    fn of_event(name: &str) -> Option<NoteKind> {
+        match name {
+            "agent.failed" => Some(NoteKind::Failed),
+            "agent.planned" => Some(NoteKind::Planned),
+            "agent.reflected" => Some(NoteKind::Reflected),
+            "agent.state.changed" => Some(NoteKind::StateChanged),
+            "agent.tool.answered" => Some(NoteKind::ToolAnswered),
+            "agent.tool.called" => Some(NoteKind::ToolCalled),
+            _ => None,
+        }
+    }
+
+    /// Returns the attribute that has the subject of such a note.
+    fn subject_key(self) -> Option<&'static str> {
+        match self {
+            NoteKind::Compensation => Some("agent.task.compensates"),
+            NoteKind::Failed => Some("error.type"),
+            NoteKind::Planned => Some("agent.plan.steps"),
+            NoteKind::Reflected => Some("agent.verdict"),
+            NoteKind::StateChanged => Some("agent.state"),
+            NoteKind::ToolAnswered | NoteKind::ToolCalled => Some("gen_ai.tool.name"),
+            NoteKind::Plan | NoteKind::StepLost => None,
+        }
+    }
+
+    /// Returns the name in JSON.
+    pub(super) fn code(self) -> &'static str {
+        match self {
+            NoteKind::Compensation => "compensation",
+            NoteKind::Failed => "failed",
+            NoteKind::Plan => "plan",
+            NoteKind::Planned => "planned",
+            NoteKind::Reflected => "reflected",
+            NoteKind::StateChanged => "state_changed",
+            NoteKind::StepLost => "step_lost",
+            NoteKind::ToolAnswered => "tool_answered",
+            NoteKind::ToolCalled => "tool_called",
+        }
     }
 }

@@ -4,6 +4,7 @@ use std::collections::HashMap;
 use std::fmt;
 use std::time::Duration;
 
+use super::intervals::Interval;
 use super::{Act, Kind, Request};
 use crate::Name;
 use crate::moment::{Moment, spoken};
@@ -25,34 +26,55 @@ pub struct RepeatedStep {
     has_failed: bool,
 }
 
+/// The spans of an attempt at a step.
+struct Attempt<'a> {
+    award: &'a Act,
+    /// The leader's span of the step.
+    step: Option<&'a Act>,
+}
+
+/// A leader in one term.
+#[derive(PartialEq, Eq, Hash)]
+struct Leadership<'a> {
+    leader: &'a str,
+    term: &'a str,
+}
+
+/// The time at which each former leader was last heard.
+type LastHeard<'a> = HashMap<Leadership<'a>, u64>;
+
 impl Request {
     /// Returns the attempts at this request's steps that failed or lost their leader and were then
     /// retried, in the order of the retries.
     #[must_use]
     pub fn repeated_steps(&self) -> Vec<RepeatedStep> {
-        // The latest attempt at each step: its assignment (`award`), and the step's span, if any.
-        let mut attempts: HashMap<&Name, (&Act, Option<&Act>)> = HashMap::new();
-
-        // The wait for a leader before a resumption begins when the former leader was last heard.
-        let (mut last_heard, mut wait) = (HashMap::new(), None);
+        let mut latest: HashMap<&Name, Attempt<'_>> = HashMap::new();
+        let mut last_heard = LastHeard::new();
+        let mut leaderless_since = None;
         let mut repeated = Vec::new();
         for act in &self.acts {
             match (act.kind, &act.detail) {
-                (Kind::Waited, _) if act.is_leaderless() => {
-                    wait = Some(act.start);
+                (Kind::Waited, _) if act.is_leaderless() => leaderless_since = Some(act.start),
+                // The wait before a resumption begins when the former leader was last heard.
+                (Kind::Resumed, _) => {
+                    if let Some(since) = leaderless_since.take()
+                        && let Some(former) = Leadership::before(act)
+                    {
+                        last_heard.insert(former, since);
+                    }
                 }
-                (Kind::Resumed, former) => last_heard.extend(former.as_deref().zip(wait.take())),
                 (Kind::Awarded, Some(step)) => {
-                    let Some((award, span)) = attempts.insert(step, (act, None)) else { continue };
-                    let has_failed = span.is_some_and(|span| span.error.is_some());
-                    if has_failed || award.election != act.election {
-                        repeated.extend(RepeatedStep::of(award, span, &last_heard));
+                    if let Some(earlier) = latest.insert(step, Attempt { award: act, step: None })
+                        && earlier.is_retried_by(act)
+                    {
+                        repeated.extend(RepeatedStep::of(&earlier, &last_heard));
                     }
                 }
                 (Kind::Worked | Kind::Asked, Some(step)) => {
-                    let attempt = attempts.get_mut(step);
-                    if let Some(attempt) = attempt.filter(|(to, _)| to.election == act.election) {
-                        attempt.1 = Some(act);
+                    if let Some(attempt) = latest.get_mut(step)
+                        && attempt.award.election == act.election
+                    {
+                        attempt.step = Some(act);
                     }
                 }
                 _ => {}
@@ -62,27 +84,51 @@ impl Request {
     }
 }
 
+impl Attempt<'_> {
+    /// Whether `award`, of the same step, is a retry. A leader may also run a step that succeeded
+    /// again, as in a loop.
+    fn is_retried_by(&self, award: &Act) -> bool {
+        self.step.is_some_and(|step| step.error.is_some()) || self.award.election != award.election
+    }
+
+    /// Returns the time from the award until its leader was last heard.
+    fn until_last_heard(&self, last_heard: &LastHeard<'_>) -> Option<Duration> {
+        let award = self.award;
+        let leadership = Leadership { leader: award.by.as_ref()?, term: award.term()? };
+        let at = *last_heard.get(&leadership)?;
+        (at > award.start).then(|| Moment(at).since(Moment(award.start)))
+    }
+}
+
+impl Leadership<'_> {
+    /// Reads the former leadership from a resumption, whose span has it as `planner-0/fence 4`.
+    fn before(resumption: &Act) -> Option<Leadership<'_>> {
+        let (leader, term) = resumption.detail.as_ref()?.rsplit_once("/fence ")?;
+        Some(Leadership { leader, term })
+    }
+}
+
 impl RepeatedStep {
-    /// `last_heard` maps a leadership (`planner-0/fence 4`) to the time when it was last heard.
-    fn of(award: &Act, span: Option<&Act>, last_heard: &HashMap<&str, u64>) -> Option<Self> {
-        let until_last_heard = || {
-            let term = award.term()?;
-            let at = *last_heard.get(&*format!("{}/fence {term}", &**award.by.as_ref()?))?;
-            (at > award.start).then(|| Moment(at).since(Moment(award.start)))
-        };
-        let has_failed = span.is_some_and(Act::has_own_error);
+    fn of(attempt: &Attempt<'_>, last_heard: &LastHeard<'_>) -> Option<RepeatedStep> {
+        let award = attempt.award;
+        let has_failed = attempt.step.is_some_and(Act::has_own_error);
+        let limits = [attempt.step.map(Act::took), attempt.until_last_heard(last_heard)];
         Some(RepeatedStep {
             began: Moment(award.start),
             has_failed,
             step: award.detail.clone()?,
             worker: award.about.clone()?,
-            is_lost: award.by == award.about && !has_failed,
-            ran: span.map(Act::took).into_iter().chain(until_last_heard()).min(),
+            is_lost: award.is_local_award() && !has_failed,
+            ran: limits.into_iter().flatten().min(),
         })
     }
 
-    pub(super) fn lost_interval(&self) -> Option<(u64, u64)> {
-        self.ran.filter(|_| self.is_lost).map(|ran| (self.began.0, self.began.after(ran).0))
+    /// Returns the time of the attempt, if its work is lost.
+    pub(super) fn lost_interval(&self) -> Option<Interval> {
+        if !self.is_lost {
+            return None;
+        }
+        Some(Interval { start: self.began.0, end: self.began.after(self.ran?).0 })
     }
 }
 
@@ -90,13 +136,12 @@ impl fmt::Display for RepeatedStep {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let RepeatedStep { step, worker, is_lost, ran, .. } = self;
         let ran = ran.map_or("an unknown time".to_owned(), spoken);
-        match is_lost {
-            _ if self.has_failed => write!(f, "Retried: {step} failed on {worker} after {ran}"),
-            true => write!(f, "Lost work: {step} ran on {worker} for {ran}, and was restarted"),
-            false => write!(
-                f,
-                "Repeated: {step} was assigned to {worker} for {ran}, and was assigned again"
-            ),
+        if self.has_failed {
+            write!(f, "Retried: {step} failed on {worker} after {ran}")
+        } else if *is_lost {
+            write!(f, "Lost work: {step} ran on {worker} for {ran}, and was restarted")
+        } else {
+            write!(f, "Repeated: {step} was assigned to {worker} for {ran}, and was assigned again")
         }
     }
 }

@@ -1,13 +1,16 @@
-//! Builds and prints the timeline of one request: an agent task, or a trace's other operations.
+//! Builds one request: an agent task, or a trace's other operations.
 
-use std::collections::{HashMap, HashSet};
-use std::fmt;
+mod timeline;
+
+use std::cmp::Reverse;
 use std::time::Duration;
 
-use super::notes::Note;
-use super::{Act, Cost, Kind, grouping};
-use crate::moment::{Moment, spoken};
-use crate::{Name, printable};
+use super::act::WorkflowRole;
+use super::takeovers::takeovers;
+use super::usage::Usage;
+use super::{Act, Kind, grouping};
+use crate::Name;
+use crate::moment::Moment;
 
 /// One job that AI agents worked on, with its operations ([`Act`]s). `Display` gives its timeline.
 ///
@@ -39,9 +42,10 @@ pub struct Request {
 /// reported or in another Raft group, that run is a separate request.
 #[must_use]
 pub fn requests(acts: &[Act]) -> Vec<Request> {
-    let copy = |positions: Vec<usize>| positions.into_iter().map(|at| acts[at].clone()).collect();
-    let groups = grouping::group(acts).into_iter();
-    let mut requests: Vec<Request> = groups.map(copy).filter_map(Request::of).collect();
+    let mut requests = Vec::new();
+    for positions in grouping::group(acts) {
+        requests.extend(Request::of(positions.into_iter().map(|at| acts[at].clone()).collect()));
+    }
     requests.sort_by_key(|request| request.from);
 
     let ends = requests.iter().flat_map(|request| &request.acts).map(|act| act.end);
@@ -54,12 +58,15 @@ pub fn requests(acts: &[Act]) -> Vec<Request> {
 
 impl Request {
     fn of(mut acts: Vec<Act>) -> Option<Request> {
+        // Of acts that begin together, a leader's first comes first, and then the enclosing one.
         acts.sort_by_key(|act| {
             let is_opening = matches!(act.kind, Kind::Announced | Kind::Resumed);
-            (act.start, !is_opening, std::cmp::Reverse(act.end), act.kind)
+            (act.start, !is_opening, Reverse(act.end), act.kind)
         });
-        let report = acts.iter().rfind(|act| act.kind == Kind::Reported).map(|act| act.end);
-        let (first, end) = (acts.first()?, report.or(last_to_end(&acts).map(|act| act.end))?);
+
+        let first = acts.first()?;
+        let report = acts.iter().rfind(|act| act.kind == Kind::Reported);
+        let end = report.or_else(|| last_to_end(&acts))?.end;
         let mut request = Request {
             trace: first.trace,
             task: acts.iter().find_map(|act| act.task.clone()),
@@ -92,6 +99,10 @@ impl Request {
         self.acts.iter().any(|act| act.kind == Kind::Announced)
     }
 
+    pub(super) fn is_reported(&self) -> bool {
+        self.acts.iter().any(|act| act.kind == Kind::Reported)
+    }
+
     /// Returns the outcome last reported for this request, such as `done`; `None` if there is none.
     #[must_use]
     pub fn outcome(&self) -> Option<&Name> {
@@ -103,7 +114,10 @@ impl Request {
     /// task id: use [`Request::outcome`] then.
     #[must_use]
     pub fn error(&self) -> Option<&Name> {
-        last_to_end(&self.acts)?.error.as_ref().filter(|_| self.task.is_none())
+        if self.task.is_some() {
+            return None;
+        }
+        last_to_end(&self.acts)?.error.as_ref()
     }
 
     /// Returns the number of this request's operations, such as model or tool calls, that failed.
@@ -121,15 +135,14 @@ impl Request {
     /// Returns a line such as `Time: no leader 171 ms (55 %), working 140 ms (45 %); 1910 tokens`.
     #[must_use]
     pub fn summary(&self) -> String {
-        let spent = spent(&self.acts).replacen(',', ";", 1);
-        format!("Time: {}{spent}", self.shares())
+        format!("Time: {}{}", self.shares(), Usage::of(&self.acts).suffix("; "))
     }
 
     /// Counts the leader changes during this request for which no span records how long the request
     /// was stalled. The field `waited` does not include those stalls.
     #[must_use]
     pub fn unknown_gaps(&self) -> usize {
-        takeovers(&self.acts).filter(|(before, _)| !before.iter().any(Act::is_stall)).count()
+        takeovers(&self.acts).filter(|takeover| takeover.stall().is_none()).count()
     }
 
     /// Returns the fraction of the task's time without work.
@@ -140,158 +153,11 @@ impl Request {
 
     /// Returns how long the task stalled at each change of leader, where that is known.
     pub(crate) fn resumptions(&self) -> impl Iterator<Item = Duration> {
-        takeovers(&self.acts).filter_map(|(before, act)| {
-            let wait = before.iter().rev().find(|act| act.is_stall()).map(|wait| wait.start);
-            // Without a wait span, use the gap, unless a killed leader ran its own step in it.
-            let last = before.iter().max_by_key(|act| act.end).filter(|_| act.detail.is_some());
-            let gap = last.filter(|last| last.kind != Kind::Awarded || last.by != last.about);
-            Some(Moment(act.start).since(Moment(wait.or(gap.map(|last| last.end))?)))
-        })
+        takeovers(&self.acts).filter_map(|takeover| takeover.stalled_for())
     }
 }
 
 /// Returns the act that ends a request without a report. Of several that end together, the first.
 fn last_to_end(acts: &[Act]) -> Option<&Act> {
-    acts.iter().rev().max_by_key(|act| (!act.is_in_workflow(), act.end))
-}
-
-/// Returns each leader's first resumption, with the acts since the previous one.
-pub(super) fn takeovers(acts: &[Act]) -> impl Iterator<Item = (&[Act], &Act)> {
-    let (mut seen, mut from) = (HashSet::new(), 0);
-    let resumed = acts.iter().enumerate().filter(|(_, act)| act.kind == Kind::Resumed);
-    resumed
-        .filter(move |(_, act)| act.election.as_ref().is_none_or(|id| seen.insert(id)))
-        .map(move |(at, act)| (&acts[std::mem::replace(&mut from, at)..at], act))
-}
-
-/// Returns the usage of `acts` as a suffix such as `, at least 1910 tokens`.
-pub(super) fn spent<'a>(acts: impl IntoIterator<Item = &'a Act> + Clone) -> String {
-    let is_lower_bound = acts
-        .clone()
-        .into_iter()
-        .any(|act| act.lacks_usage() || act.shows_loss() || act.is_sampled());
-    usage(&Cost::of(acts), is_lower_bound)
-}
-
-fn usage(cost: &Cost, is_lower_bound: bool) -> String {
-    let bound = if is_lower_bound { "at least " } else { "" };
-    let mut text = match cost.tokens[0].saturating_add(cost.tokens[1]) {
-        0 if is_lower_bound => ", tokens unknown".to_owned(),
-        0 => String::new(),
-        tokens => format!(", {bound}{tokens} tokens"),
-    };
-    for (currency, amount) in &cost.money {
-        text += &format!(", {bound}{amount:.6} {currency}");
-    }
-    text
-}
-
-impl Act {
-    /// Returns a line such as `planner-0 assigns research to writer (elected in T4)`.
-    pub(crate) fn sentence(&self) -> String {
-        let name =
-            |name: &Option<Name>| name.as_ref().map_or("(unknown)".to_owned(), Name::to_string);
-        let by = name(&self.by);
-        let about = name(&self.about);
-        let took = spoken(self.took());
-        let detail = self.detail.as_ref().map_or("a step".to_owned(), Name::to_string);
-
-        let mut text = match self.kind {
-            Kind::Announced => "the task is announced".to_owned(),
-            Kind::Awarded if self.by.is_some() && self.by == self.about => {
-                format!("{by} begins {detail}")
-            }
-            Kind::Awarded => format!("{by} assigns {detail} to {about}"),
-            Kind::Waited if self.by.is_some() => format!("{by} waits {took} for {about}"),
-            Kind::Waited => format!("stalled for {took}: no {about}"),
-            Kind::Resumed if self.detail.is_none() => {
-                format!("{by} takes over, after an unknown time without a leader")
-            }
-            Kind::Resumed => format!("{by} takes over from {detail}"),
-            Kind::Reported => format!("{by} reports: {about}"),
-            Kind::Worked if self.step().is_some() => format!("{about} runs {detail} for {took}"),
-            Kind::Asked if self.step().is_some() => format!("{about} takes {took} for {detail}"),
-            Kind::Worked if self.is_workflow() => format!("the workflow {about} takes {took}"),
-            Kind::Worked => format!("{about} works for {took}"),
-            Kind::Asked => format!("the call to {about} takes {took}"),
-            Kind::Model => format!("{by} calls the model {about}: {took}"),
-            Kind::Tool if self.is_retrieval() => format!("{by} calls {about}: {took}"),
-            Kind::Tool => format!("{by} calls the tool {about}: {took}"),
-        };
-
-        text += &usage(
-            &Cost::of([self]),
-            self.lacks_usage() || self.kind == Kind::Model && self.is_cut_short(),
-        );
-        if let Some(error) = &self.error {
-            text += &match self.error_message().map(printable) {
-                Some(message) if error == "error" => format!(", FAILED: {message}"),
-                Some(message) => format!(", FAILED: {error} ({message})"),
-                None => format!(", FAILED: {error}"),
-            };
-        }
-
-        let leads = matches!(self.kind, Kind::Awarded | Kind::Resumed | Kind::Reported);
-        match self.term() {
-            Some(term) if leads => format!("{text} (elected in T{})", printable(term)),
-            _ => text,
-        }
-    }
-}
-
-impl fmt::Display for Request {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.write(f, &[])
-    }
-}
-
-impl Request {
-    pub(super) fn write(&self, f: &mut fmt::Formatter<'_>, notes: &[Note]) -> fmt::Result {
-        let task = self.task.as_ref().map_or("a request".to_owned(), Name::to_string);
-        write!(f, "{task}, {}: {}", self.from, spoken(self.lasted))?;
-        self.error().map_or(Ok(()), |error| write!(f, ", FAILED: {error}"))?;
-        if self.task.is_some() && !self.is_announced() {
-            f.write_str(" or more, as its announcement is not in the input")?;
-        }
-        if self.task.is_some() && !self.acts.iter().any(|act| act.kind == Kind::Reported) {
-            f.write_str(", with no recorded end")?;
-        }
-        if self.is_waiting() {
-            f.write_str(", still waiting")?;
-        }
-        match self.resumed {
-            0 => writeln!(f)?,
-            1 => writeln!(f, ", resumed by another leader")?,
-            times => writeln!(f, ", resumed by {times} other leaders")?,
-        }
-
-        // A compensation is appended to its act's line. Other notes get their own lines.
-        let (marks, events): (Vec<_>, _) = notes.iter().partition(|it| it.kind == "compensation");
-        let marks: HashMap<_, _> = marks.into_iter().map(|it| ((it.trace, it.span), it)).collect();
-        let line = |act: &Act| {
-            let indent = if matches!(act.kind, Kind::Model | Kind::Tool) { "  " } else { "" };
-            let mark = marks.get(&act.key()).map(|mark| format!(", {}", mark.sentence()));
-            (act.start, format!("{indent}{}{}", act.sentence(), mark.unwrap_or_default()))
-        };
-        let events = events.into_iter().map(|note| (note.at, format!("  {}", note.sentence())));
-        let mut lines: Vec<_> = self.acts.iter().map(line).chain(events).collect();
-        lines.sort_by_key(|(at, _)| *at);
-        for (at, line) in lines {
-            let since = Moment(at).since(self.from).as_secs_f64() * 1000.0;
-            writeln!(f, "{since:>9.1} ms  {line}")?;
-        }
-        self.repeated_steps().iter().try_for_each(|step| writeln!(f, "{step}"))?;
-        self.write_leader(f)?;
-        f.write_str(&self.summary())
-    }
-
-    /// Names the leader of work outside tasks. A task's own lines name its leaders.
-    fn write_leader(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let with_term = self.acts.iter().find_map(|act| Some((act, act.term()?)));
-        let (None, Some((act, term))) = (&self.task, with_term) else { return Ok(()) };
-
-        let leader = printable(act.leader().unwrap_or("(unknown)"));
-        let job = act.job().map(|job| format!(", job {}", printable(job))).unwrap_or_default();
-        writeln!(f, "Leader: {leader} (elected in T{}){job}", printable(term))
-    }
+    acts.iter().rev().max_by_key(|act| (act.workflow != WorkflowRole::Inside, act.end))
 }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, HashSet};
 use std::time::Duration;
 
-use super::{Act, Loss};
+use super::{Act, Loss, election_id};
 use crate::moment::Moment;
 use crate::name::{Name, Names};
 use crate::span::Span;
@@ -62,26 +62,37 @@ impl Sampling {
 
     /// Returns the times at which spans were sampled in the groups that have `acts`.
     pub(super) fn finish(self, acts: &[Act]) -> Vec<Loss> {
-        let marked = self.marked.into_iter().map(|((election, _), at)| (election, at));
-        let mut found: Vec<(Name, Moment)> = marked.collect();
+        let marked = self.marked.into_iter();
+        let mut found: Vec<Loss> = marked.map(|((election, _), at)| loss(election, at)).collect();
 
         // A sampler that hustings does not wrap marks nothing, but drops the members' spans too.
         for mut reports in self.reports.into_values() {
             reports.sort_by_key(|report| report.due);
-            let gaps = reports.windows(2).filter(|pair| pair[1].due > pair[0].next_by);
-            if gaps.clone().count() >= GAPS_MIN {
-                found.extend(gaps.map(|pair| (pair[0].election.clone(), pair[0].next_by)));
+            let before_gaps = reports
+                .array_windows()
+                .filter(|[report, next]| next.due > report.next_by)
+                .map(|[report, _]| report);
+            if before_gaps.clone().count() >= GAPS_MIN {
+                found.extend(
+                    before_gaps.map(|report| loss(report.election.clone(), report.next_by)),
+                );
             }
         }
 
         // If no span is linked, any group may have made the calls.
         let groups: HashSet<&str> = acts.iter().filter_map(Act::group).collect();
-        found.retain(|(election, _)| {
-            groups.is_empty() || election.rsplit_once('/').is_some_and(|id| groups.contains(id.0))
-        });
-        let loss = |(election, at)| Loss { at, election: Some(election), job: None };
-        found.into_iter().map(loss).collect()
+        if !groups.is_empty() {
+            found.retain(|loss| {
+                let group = loss.election.as_deref().and_then(election_id::group);
+                group.is_some_and(|group| groups.contains(group))
+            });
+        }
+        found
     }
+}
+
+fn loss(election: Name, at: Moment) -> Loss {
+    Loss { at, election: Some(election), job: None }
 }
 
 /// Whether the span says that its sampler keeps only some spans.

@@ -1,17 +1,18 @@
 //! Divides the duration of an agent request into time without a leader, working, queued and other.
 
+use std::cmp::Reverse;
 use std::collections::{HashMap, HashSet};
 use std::fmt;
 use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use super::request::takeovers;
-use super::{Act, Ancestors, Kind, Request, covered};
+use super::act::SpanKey;
+use super::intervals::{Interval, covered};
+use super::takeovers::takeovers;
+use super::{Act, Ancestors, Kind, Request};
 use crate::OrderBy;
 use crate::moment::spoken;
-
-type Interval = (u64, u64);
 
 /// The duration of one or more agent requests, split by what they were doing. Time that fits
 /// several fields counts only in the first of `no_leader`, `working`, `queued` and `other`.
@@ -32,31 +33,32 @@ pub struct Shares {
     unknown_gaps: usize,
 }
 
+/// The time of a request that the shares so far cover.
+struct Coverage {
+    bounds: Interval,
+    intervals: Vec<Interval>,
+    total: Duration,
+}
+
 impl Request {
     /// Splits the request's duration into time queued, without a leader, working, and other.
     #[must_use]
     pub fn shares(&self) -> Shares {
-        let (from, until) = (self.from.0, self.from.after(self.lasted).0);
-        let intervals_of = |wanted: fn(&Act) -> bool| {
-            self.acts.iter().filter(|act| wanted(act)).map(|act| (act.start, act.end)).collect()
-        };
+        let bounds = Interval { start: self.from.0, end: self.from.after(self.lasted).0 };
+        let mut coverage = Coverage { bounds, intervals: Vec::new(), total: Duration::ZERO };
 
-        // `add` returns only the time that no earlier call covered, so the order sets the priority.
-        let (mut all, mut counted) = (Vec::new(), 0);
-        let mut add = |intervals: Vec<Interval>| {
-            all.extend(intervals.into_iter().map(|(start, end)| (start.max(from), end.min(until))));
-            let total = covered(&mut all);
-            Duration::from_nanos(total - std::mem::replace(&mut counted, total))
-        };
-        let no_leader = add(intervals_of(Act::is_leaderless));
-        let working = add(self.work());
-        let queued = add(queueing(&self.acts));
+        // The order of these steps sets the priority of the shares.
+        let no_leader = coverage.add(self.intervals_of(Act::is_leaderless));
+        let working = coverage.add(self.work());
+        let queued = coverage.add(queueing(&self.acts));
+        let other_waits = coverage.add(self.intervals_of(|act| act.kind == Kind::Waited));
+
         Shares {
             queued,
             no_leader,
             working,
             other: self.lasted.saturating_sub(queued + no_leader + working),
-            other_waits: add(intervals_of(|act| act.kind == Kind::Waited)),
+            other_waits,
             unknown_gaps: self.unknown_gaps(),
         }
     }
@@ -65,79 +67,127 @@ impl Request {
     #[must_use]
     pub fn is_waiting(&self) -> bool {
         self.task.is_some()
-            && !self.acts.iter().any(|act| act.kind == Kind::Reported)
-            && queueing(&self.acts).last().is_some_and(|(_, end)| *end == u64::MAX)
+            && !self.is_reported()
+            && queueing(&self.acts).last().is_some_and(|last| last.end == u64::MAX)
     }
 
-    /// Returns the intervals of work, without waits. A leader's own step counts only until the
-    /// leadership is lost, because a paused leader closes the step's span late.
-    fn work(&self) -> Vec<Interval> {
-        let is_work = |act: &&Act| matches!(act.kind, Kind::Worked | Kind::Model | Kind::Tool);
-        // The time between a workflow's calls is coordination.
-        let works = self.acts.iter().filter(is_work).filter(|act| !act.is_workflow());
+    fn intervals_of(&self, is_wanted: fn(&Act) -> bool) -> impl Iterator<Item = Interval> {
+        self.acts.iter().filter(move |act| is_wanted(act)).map(Act::interval)
+    }
 
-        // The times at which the leader was lost or replaced.
-        let mut elections = HashSet::new();
-        let changes = self.acts.iter().filter(|act| {
-            let is_new = act.election.as_ref().is_some_and(|election| elections.insert(election));
-            act.is_leaderless() || is_new && elections.len() > 1
-        });
-        let changes: Vec<u64> = changes.map(|act| act.start).collect();
-        let waits = self.acts.iter().filter(|act| act.kind == Kind::Waited && !act.is_stall());
-        if changes.is_empty() && waits.clone().next().is_none() {
-            return works.map(|act| (act.start, act.end)).collect();
+    /// Returns the intervals of work, without waits.
+    fn work(&self) -> Vec<Interval> {
+        let changes = leader_changes(&self.acts);
+        if changes.is_empty() && !self.acts.iter().any(is_wait_of_agent) {
+            return self.intervals_of(counts_as_working).collect();
         }
 
         // A wait is a hole in the work of every act above it.
         let ancestors = Ancestors::of(&self.acts);
-        let mut holes: HashMap<(u128, u64), Vec<&Act>> = HashMap::new();
-        for wait in waits {
-            ancestors.chain(wait).for_each(|act| holes.entry(act.key()).or_default().push(wait));
+        let mut holes: HashMap<SpanKey, Vec<&Act>> = HashMap::new();
+        for wait in self.acts.iter().filter(|act| is_wait_of_agent(act)) {
+            for act in ancestors.chain(wait) {
+                holes.entry(act.key()).or_default().push(wait);
+            }
         }
 
         let mut intervals = Vec::new();
-        for act in works {
-            let step = ancestors.find(act, |act| act.is_local_step().then_some(act.start));
-            let change = step.and_then(|at| changes.get(changes.partition_point(|it| *it <= at)));
-            let (mut start, end) = (act.start, change.map_or(act.end, |at| act.end.min(*at)));
+        for act in self.acts.iter().filter(|act| counts_as_working(act)) {
+            let end = end_of_work(act, &ancestors, &changes);
+            let mut start = act.start;
             for hole in holes.get(&act.key()).into_iter().flatten() {
-                intervals.push((start, end.min(hole.start)));
+                intervals.push(Interval { start, end: end.min(hole.start) });
                 start = start.max(hole.end);
             }
-            intervals.push((start, end));
+            intervals.push(Interval { start, end });
         }
+
         // A killed leader's step has no span.
         intervals.extend(self.repeated_steps().iter().filter_map(|step| step.lost_interval()));
         intervals
     }
 }
 
+impl Coverage {
+    /// Adds `intervals`, and returns the time in them that was not covered before.
+    fn add(&mut self, intervals: impl IntoIterator<Item = Interval>) -> Duration {
+        self.intervals.extend(intervals.into_iter().map(|it| it.within(self.bounds)));
+        let before = self.total;
+        self.total = covered(&mut self.intervals);
+        self.total - before
+    }
+}
+
+fn counts_as_working(act: &Act) -> bool {
+    // The time between a workflow's calls is coordination.
+    matches!(act.kind, Kind::Worked | Kind::Model | Kind::Tool) && !act.is_workflow()
+}
+
+fn is_wait_of_agent(act: &Act) -> bool {
+    act.kind == Kind::Waited && !act.is_stall()
+}
+
+/// Returns the times at which the leader was lost or replaced, in order.
+fn leader_changes(acts: &[Act]) -> Vec<u64> {
+    let mut elections = HashSet::new();
+    let mut changes = Vec::new();
+    for act in acts {
+        let is_new = act.election.as_ref().is_some_and(|election| elections.insert(election));
+        let is_successor = is_new && elections.len() > 1;
+        if act.is_leaderless() || is_successor {
+            changes.push(act.start);
+        }
+    }
+    changes
+}
+
+/// A leader's own step, and the work within it, counts only until the leadership is lost, because a
+/// paused leader closes the step's span late.
+fn end_of_work<'a>(act: &'a Act, ancestors: &Ancestors<'a>, leader_changes: &[u64]) -> u64 {
+    let local_step = ancestors.find(act, |act| act.is_local_step().then_some(act));
+    let Some(step) = local_step else { return act.end };
+
+    let next = leader_changes.partition_point(|change| *change <= step.start);
+    leader_changes.get(next).map_or(act.end, |change| act.end.min(*change))
+}
+
 /// Returns the times in the queue. The last ends at `u64::MAX` if the task still waits.
 fn queueing(acts: &[Act]) -> Vec<Interval> {
-    let unknown = takeovers(acts).filter(|(before, _)| !before.iter().any(Act::is_stall));
-    let unknown: HashSet<_> = unknown.map(|(_, act)| act.key()).collect();
+    let after_unknown_gap: HashSet<SpanKey> = takeovers(acts)
+        .filter(|takeover| takeover.stall().is_none())
+        .map(|takeover| takeover.resumption.key())
+        .collect();
 
-    // `since` is the time from which the task has been ready for its next step.
-    let (mut intervals, mut since) = (Vec::new(), None::<u64>);
+    // The time from which the task has been ready for its next step.
+    let mut ready_since: Option<u64> = None;
+    let mut intervals = Vec::new();
     for act in acts {
         match act.kind {
             // No span records a stall, so the former leader may have worked on it until then.
-            Kind::Resumed if unknown.contains(&act.key()) => since = Some(act.start),
-            Kind::Announced | Kind::Resumed => since = since.or(Some(act.start)),
-            Kind::Waited if act.is_leaderless() => {
-                since = Some(since.map_or(act.end, |since| since.min(act.end)));
+            Kind::Resumed if after_unknown_gap.contains(&act.key()) => {
+                ready_since = Some(act.start);
             }
-            Kind::Reported => since = None,
+            Kind::Announced | Kind::Resumed => ready_since = ready_since.or(Some(act.start)),
+            Kind::Waited if act.is_leaderless() => {
+                ready_since = Some(ready_since.map_or(act.end, |since| since.min(act.end)));
+            }
+            Kind::Reported => ready_since = None,
             _ => {
-                let ready = since.take_if(|since| *since <= act.start);
-                intervals.extend(ready.map(|since| (since, act.start)));
+                if let Some(start) = ready_since.take_if(|since| *since <= act.start) {
+                    intervals.push(Interval { start, end: act.start });
+                }
+
+                // A failed step waits for its retry.
                 if act.task.is_some() && act.step().is_some() && act.has_own_error() {
-                    since = Some(act.end);
+                    ready_since = Some(act.end);
                 }
             }
         }
     }
-    intervals.extend(since.map(|since| (since, u64::MAX)));
+
+    if let Some(start) = ready_since {
+        intervals.push(Interval { start, end: u64::MAX });
+    }
     intervals
 }
 
@@ -154,22 +204,40 @@ impl Shares {
     /// Returns a JSON object of seconds: `queued_s`, `no_leader_s`, `working_s` and `other_s`.
     #[must_use]
     pub fn to_json(&self) -> Value {
-        let [queued, no_leader, working, other] = self.parts().map(|part| part.as_secs_f64());
-        json!({ "queued_s": queued, "no_leader_s": no_leader, "working_s": working, "other_s": other })
+        json!({
+            "queued_s": self.queued.as_secs_f64(),
+            "no_leader_s": self.no_leader.as_secs_f64(),
+            "working_s": self.working.as_secs_f64(),
+            "other_s": self.other.as_secs_f64(),
+        })
     }
 
-    fn parts(&self) -> [Duration; 4] {
-        [self.queued, self.no_leader, self.working, self.other]
+    /// Returns each share with its name in text.
+    fn parts(&self) -> [(&'static str, Duration); 4] {
+        [
+            ("queued", self.queued),
+            ("no leader", self.no_leader),
+            ("working", self.working),
+            ("other", self.other),
+        ]
     }
 
-    /// Rounds by the largest remainder, so that the sum is 100.
+    /// Returns the percentage of each of the `parts`, or `None` if all are zero.
     fn percentages(&self) -> Option<[u128; 4]> {
-        let parts = self.parts().map(|part| part.as_nanos());
-        let whole = Some(parts.iter().sum::<u128>()).filter(|whole| *whole > 0)?;
-        let (mut percentages, mut order) = (parts.map(|part| part * 100 / whole), [0, 1, 2, 3]);
-        order.order_by_key(|at| std::cmp::Reverse(parts[*at] * 100 % whole));
+        let nanos = self.parts().map(|(_, part)| part.as_nanos());
+        let whole: u128 = nanos.iter().sum();
+        if whole == 0 {
+            return None;
+        }
+
+        // Round down, and then round up those with the largest remainders until the sum is 100.
+        let mut percentages = nanos.map(|part| part * 100 / whole);
         let missing = 100 - percentages.iter().sum::<u128>();
-        order.into_iter().zip(0..missing).for_each(|(at, _)| percentages[at] += 1);
+        let mut by_remainder = [0, 1, 2, 3];
+        by_remainder.order_by_key(|at| Reverse(nanos[*at] * 100 % whole));
+        for at in by_remainder.into_iter().take(missing as usize) {
+            percentages[at] += 1;
+        }
         Some(percentages)
     }
 }
@@ -178,13 +246,18 @@ impl Shares {
 impl fmt::Display for Shares {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Some(percentages) = self.percentages() else { return f.write_str("no time recorded") };
-        let parts = ["queued", "no leader", "working", "other"].into_iter().zip(self.parts());
-        let parts = parts.zip(percentages).filter(|((_, part), _)| !part.is_zero());
-        let text = |((name, part), share)| format!("{name} {} ({share} %)", spoken(part));
-        f.write_str(&parts.map(text).collect::<Vec<_>>().join(", "))?;
-        match self.unknown_gaps {
-            0 => Ok(()),
-            _ => f.write_str(", which includes an unknown time without a leader"),
+
+        let mut texts = Vec::new();
+        for ((name, part), percent) in self.parts().into_iter().zip(percentages) {
+            if !part.is_zero() {
+                texts.push(format!("{name} {} ({percent} %)", spoken(part)));
+            }
         }
+        f.write_str(&texts.join(", "))?;
+
+        if self.unknown_gaps > 0 {
+            f.write_str(", which includes an unknown time without a leader")?;
+        }
+        Ok(())
     }
 }

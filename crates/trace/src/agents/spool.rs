@@ -7,22 +7,21 @@ use std::fs::{self, File};
 use std::hash::{BuildHasher, RandomState};
 use std::io::{self, BufRead, BufReader, Read, Seek, Write};
 
+use super::act::SpanKey;
+
 /// The ids of a hundred thousand spans.
 const BUFFER_LEN: usize = 4 << 20;
 /// The limit on the buffer while no temporary file can be written.
 const BUFFER_LEN_MAX: usize = 256 << 20;
 
-/// A trace id and a span id.
-pub(super) type Key = (u128, u64);
-
 /// The place of a span among the others.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Ids {
-    pub(super) key: Key,
+    pub(super) key: SpanKey,
     pub(super) parent: u64,
     /// The caller's number for the span's other properties.
     pub(super) class: u32,
-    pub(super) links: Vec<Key>,
+    pub(super) links: Vec<SpanKey>,
 }
 
 #[derive(Debug, Default)]
@@ -51,18 +50,11 @@ impl Spool {
 
     /// Calls `each` with every span, in the order in which they were added.
     pub(super) fn read(&self, mut each: impl FnMut(Ids)) -> io::Result<()> {
-        let mut read_all = |from: &mut dyn BufRead| {
-            while !from.fill_buf()?.is_empty() {
-                each(Ids::read(from)?);
-            }
-            io::Result::Ok(())
-        };
-
         if let Some(mut file) = self.file.as_ref() {
             file.rewind()?;
-            read_all(&mut BufReader::new(file.take(self.written)))?;
+            read_all(&mut BufReader::new(file.take(self.written)), &mut each)?;
         }
-        read_all(&mut &self.buffer[..])
+        read_all(&mut &self.buffer[..], &mut each)
     }
 
     fn flush(&mut self) -> io::Result<()> {
@@ -72,6 +64,13 @@ impl Spool {
         self.buffer.clear();
         Ok(())
     }
+}
+
+fn read_all(from: &mut dyn BufRead, each: &mut impl FnMut(Ids)) -> io::Result<()> {
+    while !from.fill_buf()?.is_empty() {
+        each(Ids::read(from)?);
+    }
+    Ok(())
 }
 
 /// Creates a file and removes its name, so that it disappears however the process ends.
@@ -91,7 +90,7 @@ impl Ids {
         into.extend_from_slice(&self.parent.to_ne_bytes());
         into.extend_from_slice(&self.class.to_ne_bytes());
         into.extend_from_slice(&(self.links.len() as u32).to_ne_bytes());
-        for (trace, id) in std::iter::once(&self.key).chain(&self.links) {
+        for SpanKey { trace, id } in std::iter::once(&self.key).chain(&self.links) {
             into.extend_from_slice(&trace.to_ne_bytes());
             into.extend_from_slice(&id.to_ne_bytes());
         }
@@ -107,8 +106,10 @@ impl Ids {
     }
 }
 
-fn read_key(from: &mut dyn BufRead) -> io::Result<Key> {
-    Ok((u128::from_ne_bytes(read_bytes(from)?), u64::from_ne_bytes(read_bytes(from)?)))
+fn read_key(from: &mut dyn BufRead) -> io::Result<SpanKey> {
+    let trace = u128::from_ne_bytes(read_bytes(from)?);
+    let id = u64::from_ne_bytes(read_bytes(from)?);
+    Ok(SpanKey { trace, id })
 }
 
 fn read_bytes<const LEN: usize>(from: &mut dyn BufRead) -> io::Result<[u8; LEN]> {
@@ -121,8 +122,10 @@ mod tests {
     use super::*;
 
     fn ids(at: u64) -> Ids {
-        let links = (0..at % 3).map(|link| (u128::MAX - u128::from(at), link)).collect();
-        Ids { key: (u128::from(at) << 64, at + 1), parent: at, class: at as u32 % 7, links }
+        let links =
+            (0..at % 3).map(|id| SpanKey { trace: u128::MAX - u128::from(at), id }).collect();
+        let key = SpanKey { trace: u128::from(at) << 64, id: at + 1 };
+        Ids { key, parent: at, class: at as u32 % 7, links }
     }
 
     #[test]

@@ -5,9 +5,9 @@
 
 use std::collections::HashSet;
 
+use super::Act;
+use super::act::WorkflowRole;
 use super::ancestry::Ancestry;
-use super::{Act, marks};
-use crate::Name;
 
 #[derive(Debug)]
 pub(super) struct Workflow {
@@ -27,14 +27,15 @@ pub(super) fn add_outermost(workflows: Vec<Workflow>, ancestry: &Ancestry, acts:
     ancestry.attribute(&mut outermost, &parents);
 
     let keys: HashSet<_> = outermost.iter().map(Act::key).collect();
-    let in_workflow = Name::from(marks::IN_WORKFLOW);
     for act in acts.iter_mut() {
-        if ancestry.ids(act.trace, act.parent).any(|id| keys.contains(&(act.trace, id))) {
-            act.mark(in_workflow.clone());
+        if ancestry.lineage(act.parent_key()).any(|span| keys.contains(&span)) {
+            act.workflow = WorkflowRole::Inside;
         }
     }
 
-    outermost.iter_mut().for_each(|act| act.mark(marks::WORKFLOW.into()));
+    for act in &mut outermost {
+        act.workflow = WorkflowRole::Outermost;
+    }
     acts.append(&mut outermost);
 }
 
@@ -47,7 +48,7 @@ fn outermost(workflows: Vec<Workflow>, ancestry: &Ancestry, acts: &[Act]) -> Vec
 
     let mut outermost = Vec::new();
     for Workflow { act, is_chain } in workflows {
-        let mut above = ancestry.ids(act.trace, act.parent).map(|id| (act.trace, id));
+        let mut above = ancestry.lineage(act.parent_key());
         let is_nested = above.any(|key| workflow_keys.contains(&key) || act_keys.contains(&key));
         let is_idle_chain = is_chain && act.error.is_none() && !traces.contains(&act.trace);
 

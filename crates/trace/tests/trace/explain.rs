@@ -205,16 +205,18 @@ fn a_task_is_stuck_only_if_its_leader_kept_running() {
                 acts.iter().filter(|act| act.kind == Kind::Reported).max_by_key(|act| act.end);
             let last = last.cloned().expect("a report");
             acts.retain(|act| act.id != last.id);
-            let last = Act { task: Some("another".into()), parent: 1, ..last };
-            let end = last.end + 60_000_000_000;
-            acts.push(Act { trace: 1, start: end - another_took, end, ..last.clone() });
-            let announcement = Act {
-                kind: Kind::Announced,
-                id: 1,
-                parent: 0,
-                end: end - another_took,
-                ..acts[acts.len() - 1].clone()
-            };
+            let mut report = last;
+            report.task = Some("another".into());
+            report.trace = 1;
+            report.parent = 1;
+            report.end += 60_000_000_000;
+            report.start = report.end - another_took;
+            let mut announcement = report.clone();
+            announcement.kind = Kind::Announced;
+            announcement.id = 1;
+            announcement.parent = 0;
+            announcement.end = report.start;
+            acts.push(report);
             acts.push(announcement);
         })
     };

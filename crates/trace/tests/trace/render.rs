@@ -150,12 +150,12 @@ fn tasks_from_before_the_first_event_and_after_the_last_one_change_no_leadership
         let one = acts.clone();
         let moved = |by: i64| {
             let mark = u128::from(by.unsigned_abs()) + u128::from(by < 0);
-            one.iter().cloned().map(move |act| Act {
-                trace: act.trace ^ mark,
-                task: act.task.map(|id| format!("{id}/{mark}").as_str().into()),
-                start: act.start.saturating_add_signed(by),
-                end: act.end.saturating_add_signed(by),
-                ..act
+            one.iter().cloned().map(move |mut act| {
+                act.trace ^= mark;
+                act.task = act.task.map(|id| format!("{id}/{mark}").as_str().into());
+                act.start = act.start.saturating_add_signed(by);
+                act.end = act.end.saturating_add_signed(by);
+                act
             })
         };
         acts.extend(moved(-(HOUR as i64)).chain(moved(HOUR as i64)));
@@ -189,10 +189,10 @@ fn a_page_of_thousands_of_tasks_lists_the_disrupted_ones_and_stays_small() {
     let chart = chart_of_tasks(|acts| {
         let one = acts.clone();
         for at in 1..TIMES {
-            acts.extend(one.iter().cloned().map(|act| Act {
-                trace: act.trace ^ (at << 64),
-                task: act.task.map(|id| format!("{id}/{at}").as_str().into()),
-                ..act
+            acts.extend(one.iter().cloned().map(|mut act| {
+                act.trace ^= at << 64;
+                act.task = act.task.map(|id| format!("{id}/{at}").as_str().into());
+                act
             }));
         }
     });

@@ -3,8 +3,7 @@
 use std::collections::BTreeMap;
 
 use hustings_trace::Name;
-use hustings_trace::agents::RepeatedStep;
-use hustings_trace::agents::{Act, Cascades, Kind, Request};
+use hustings_trace::agents::{Act, Cascades, Kind, RepeatedStep, Request};
 use hustings_trace::internal::agents::{Edge, Graph, Node, RequestDetails};
 use serde_json::{Value, json};
 
@@ -27,7 +26,7 @@ pub(crate) fn sum(totals: &CallTotals) -> Value {
         "input_tokens": input,
         "output_tokens": output,
         "calls_without_usage": without_usage,
-        "lower_bound": totals.lacks_calls() || *without_usage > 0,
+        "lower_bound": totals.is_lower_bound(),
         "sampled": is_sampled,
         "took_s": cost.took.as_secs_f64(),
         "cost": money.collect::<BTreeMap<_, _>>(),
@@ -122,38 +121,40 @@ pub(crate) fn graph(
     is_lower_bound: bool,
     is_sampled: bool,
 ) -> Value {
-    let node = |(name, node): (&Name, &Node)| {
-        json!({
-            "name": &**name,
-            "kind": if node.is_asked { "model_or_tool" } else { "agent" },
-            "requests": node.requests,
-            "terms_led": node.led,
-        })
-    };
-    let edge = |((from, to), edge): (&(Name, Name), &Edge)| {
-        let at = |percent| edge.took.percentile(percent).map(|took| took.as_secs_f64());
-        json!({
-            "from": &**from,
-            "to": &**to,
-            "calls": edge.cost.calls,
-            "failed": edge.cost.failed,
-            "triggered": edge.triggered,
-            "took_s": edge.cost.took.as_secs_f64(),
-            "p50_s": at(50),
-            "p99_s": at(99),
-        })
-    };
     let bottleneck = graph.bottleneck();
     let graph = json!({
         "requests": graph.requests,
         "lower_bound": is_lower_bound,
         "sampled": is_sampled,
         "leader": graph.leader.as_deref(),
-        "nodes": graph.nodes.iter().map(node).collect::<Vec<_>>(),
-        "edges": graph.edges.iter().map(edge).collect::<Vec<_>>(),
+        "nodes": graph.nodes.iter().map(|(name, it)| node(name, it)).collect::<Vec<_>>(),
+        "edges": graph.edges.iter().map(|((from, to), it)| edge(from, to, it)).collect::<Vec<_>>(),
         "single_points": graph.single_points().map(|name| &**name).collect::<Vec<_>>(),
         "bottleneck": bottleneck
             .map(|((from, to), share)| json!({ "from": &**from, "to": &**to, "share": share })),
     });
     merge(graph, cascades.to_json())
+}
+
+fn node(name: &Name, node: &Node) -> Value {
+    json!({
+        "name": &**name,
+        "kind": if node.is_asked { "model_or_tool" } else { "agent" },
+        "requests": node.requests,
+        "terms_led": node.led,
+    })
+}
+
+fn edge(from: &Name, to: &Name, edge: &Edge) -> Value {
+    let at = |percent| edge.took.percentile(percent).map(|took| took.as_secs_f64());
+    json!({
+        "from": &**from,
+        "to": &**to,
+        "calls": edge.cost.calls,
+        "failed": edge.cost.failed,
+        "triggered": edge.triggered,
+        "took_s": edge.cost.took.as_secs_f64(),
+        "p50_s": at(50),
+        "p99_s": at(99),
+    })
 }

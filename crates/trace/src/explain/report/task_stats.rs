@@ -33,6 +33,14 @@ pub struct TaskStats {
     pub cost: BTreeMap<Name, Spread<f64>>,
 }
 
+/// The last signs of life of the leaders. In each map, the key `None` stands for any leader.
+struct LeaderActivity<'a> {
+    /// The end of the last act, by election.
+    acted_until: BTreeMap<Option<&'a Name>, u64>,
+    /// The time until which the leader's spans can be expected, by term.
+    led_until: BTreeMap<Option<u64>, Moment>,
+}
+
 impl TaskStats {
     /// Computes the statistics of `requests`.
     #[must_use]
@@ -52,35 +60,28 @@ impl TaskStats {
         let has_ids = requests.iter().any(|request| request.task.is_some());
         let tasks: Vec<&Request> =
             requests.iter().copied().filter(|task| task.task.is_some() == has_ids).collect();
-        let mut stats = TaskStats::default();
-        let has_ended = |task: &&&Request| !has_ids || task.outcome().is_some();
-        let ended: Vec<&Request> = tasks.iter().filter(has_ended).copied().collect();
-        for task in &ended {
-            // The outcome is unknown: the parent span, which would record it, is missing.
-            if !has_ids && task.error().is_none() && task.acts.iter().any(Act::is_orphan) {
-                stats.untold += 1;
-                continue;
-            }
+        let ended: Vec<&Request> = tasks.iter().copied().filter(|task| has_ended(task)).collect();
 
-            let by_status = || Name::from(task.error().map_or("done", |_| "failed"));
-            let outcome = task.outcome().cloned().unwrap_or_else(by_status);
-            *stats.outcomes.entry(outcome).or_default() += 1;
+        let mut stats = TaskStats::default();
+        for task in &ended {
+            match outcome(task) {
+                Some(outcome) => *stats.outcomes.entry(outcome).or_default() += 1,
+                None => stats.untold += 1,
+            }
         }
 
         // Without its announcement, a task's start is unknown.
-        let fully_recorded = || ended.iter().filter(|task| !has_ids || task.is_announced());
-        stats.duration = fully_recorded().map(|task| task.lasted).collect();
-        stats.overhead = fully_recorded().map(|task| task.overhead()).collect();
+        let fully_recorded = ended.iter().filter(|task| !has_ids || task.is_announced());
+        stats.duration = fully_recorded.clone().map(|task| task.lasted).collect();
+        stats.overhead = fully_recorded.map(|task| task.overhead()).collect();
         stats.time_to_resume = tasks.iter().flat_map(|task| task.resumptions()).collect();
         stats.add_costs(&ended);
 
         // A task that kills its leaders may never end, but has a cost.
-        let is_costed = |task: &&&Request| {
-            has_ended(task) || task.resumed > 0 && task.acts.iter().any(Act::shows_loss)
-        };
-        for task in tasks.iter().filter(is_costed) {
+        for task in tasks.iter().filter(|task| has_ended(task) || was_resumed_after_loss(task)) {
             stats.add_task_usage(task);
         }
+
         if has_ids {
             stats.count_unfinished(&tasks, history);
         }
@@ -92,12 +93,13 @@ impl TaskStats {
         for task in tasks {
             let cost = Cost::of(&task.acts);
             if !task.acts.iter().any(Act::lacks_usage) {
-                tokens.push(cost.tokens[0].saturating_add(cost.tokens[1]));
+                tokens.push(cost.total_tokens());
             }
             for (currency, amount) in cost.money {
                 self.cost.entry(currency).or_default().add(amount);
             }
         }
+
         if tokens.iter().any(|tokens| *tokens > 0) {
             self.tokens = tokens.into_iter().collect();
         }
@@ -106,19 +108,19 @@ impl TaskStats {
 
     /// Records a task's tokens and cost for SLO checks, each with whether it is only a lower bound.
     fn add_task_usage(&mut self, task: &Request) {
-        let Cost { tokens: [input, output], money, .. } = Cost::of(&task.acts);
+        let cost = Cost::of(&task.acts);
         let has_loss = task.acts.iter().any(Act::shows_loss);
         let lacks_usage = task.acts.iter().any(Act::lacks_usage);
-        add_usage(&mut self.tokens, input.saturating_add(output) as f64, has_loss || lacks_usage);
+        add_usage(&mut self.tokens, cost.total_tokens() as f64, has_loss || lacks_usage);
 
         // An agent's span may state the price of all calls below it.
         let has_sum = task.acts.iter().any(|act| act.kind == Kind::Worked && act.cost.is_some());
-        let is_unpriced =
-            |act: &Act| act.kind == Kind::Model && act.error.is_none() && act.cost.is_none();
-        let is_partial = has_loss || !has_sum && task.acts.iter().any(is_unpriced);
+        let is_partial = has_loss || (!has_sum && task.acts.iter().any(is_unpriced));
+        let money = cost.money;
         if money.is_empty() && !is_partial {
             return;
         }
+
         for (currency, spread) in &mut self.cost {
             let same = money.iter().filter(|(other, _)| is_same_currency(currency, other));
             let has_others = same.clone().count() < money.len();
@@ -135,9 +137,11 @@ impl TaskStats {
             counted.extend(acts.filter(|act| act.shows_loss()).map(|act| &act.election));
         }
 
-        for _ in losses.iter().filter(|loss| counted.insert(&loss.election)) {
-            add_usage(&mut self.tokens, 0.0, true);
-            self.cost.values_mut().for_each(|spread| add_usage(spread, 0.0, true));
+        for loss in losses {
+            if counted.insert(&loss.election) {
+                add_usage(&mut self.tokens, 0.0, true);
+                self.cost.values_mut().for_each(|spread| add_usage(spread, 0.0, true));
+            }
         }
     }
 
@@ -150,27 +154,14 @@ impl TaskStats {
     /// Counts each task without an outcome as `stuck`, or as `untold` if its end may be unrecorded.
     fn count_unfinished(&mut self, tasks: &[&Request], history: Option<&History>) {
         let longest = self.duration.percentile(100).unwrap_or_default();
-        // The latest activity under each leader, and under any (`None`).
-        let mut last_seen: BTreeMap<Option<&Name>, u64> = BTreeMap::new();
-        for act in tasks.iter().flat_map(|task| &task.acts) {
-            for key in [None, act.election.as_ref()] {
-                let known = last_seen.entry(key).or_default();
-                *known = act.end.max(*known);
-            }
-        }
+        let leaders = LeaderActivity::of(tasks, history);
 
         for task in tasks.iter().filter(|task| task.outcome().is_none()) {
-            let leader = task.acts.iter().rev().find_map(|act| act.election.as_ref());
-            let term = leader.and_then(|id| id.rsplit('/').next()?.parse::<u64>().ok());
-            let mut eras = history.into_iter().flat_map(History::eras); // One per leadership.
-            let era = eras.rfind(|era| term.is_none_or(|term| era.term == term));
-            let led_until = era.map(|era| era.led_until().before(EXPORT_DELAY)).unwrap_or_default();
-            let alive_until =
-                Moment(last_seen.get(&leader).copied().unwrap_or_default()).max(led_until);
-            let task_active_until = task.acts.iter().map(|act| act.end).max().unwrap_or_default();
-            match alive_until.since(Moment(task_active_until)) > longest {
-                true => self.stuck += 1,
-                false => self.untold += 1,
+            let active_until = task.acts.iter().map(|act| act.end).max().unwrap_or_default();
+            if leaders.alive_until(task).since(Moment(active_until)) > longest {
+                self.stuck += 1;
+            } else {
+                self.untold += 1;
             }
         }
     }
@@ -185,8 +176,7 @@ impl TaskStats {
     #[must_use]
     pub fn to_json(&self) -> Value {
         let outcomes = self.outcomes.iter().map(|(name, count)| (&**name, *count));
-        let cost = |spread: &Spread<f64>| json!({ "p50": spread.percentile(50), "p99": spread.percentile(99) });
-        let costs = self.cost.iter().map(|(currency, spread)| (&**currency, cost(spread)));
+        let costs = self.cost.iter().map(|(currency, spread)| (&**currency, percentiles(spread)));
         json!({
             "count": self.count(),
             "outcomes": outcomes.collect::<BTreeMap<_, _>>(),
@@ -195,11 +185,73 @@ impl TaskStats {
             "untold": self.untold,
             "duration": self.duration.to_json(),
             "time_to_resume": self.time_to_resume.to_json(),
-            "overhead": cost(&self.overhead),
+            "overhead": percentiles(&self.overhead),
             "tokens": { "p50": self.tokens.percentile(50), "p99": self.tokens.percentile(99) },
             "cost": costs.collect::<BTreeMap<_, _>>(),
         })
     }
+}
+
+impl<'a> LeaderActivity<'a> {
+    fn of(tasks: &[&'a Request], history: Option<&History>) -> LeaderActivity<'a> {
+        let mut acted_until = BTreeMap::new();
+        for act in tasks.iter().flat_map(|task| &task.acts) {
+            for election in [None, act.election.as_ref()] {
+                let known = acted_until.entry(election).or_default();
+                *known = act.end.max(*known);
+            }
+        }
+
+        let mut led_until = BTreeMap::new();
+        for leadership in history.into_iter().flat_map(History::eras) {
+            for term in [None, Some(leadership.term)] {
+                led_until.insert(term, leadership.led_until().before(EXPORT_DELAY));
+            }
+        }
+        LeaderActivity { acted_until, led_until }
+    }
+
+    /// Returns the last sign of life of the last leader of `task`, or of any if it names none.
+    fn alive_until(&self, task: &Request) -> Moment {
+        let last_led = task.acts.iter().rfind(|act| act.election.is_some());
+        let election = last_led.and_then(|act| act.election.as_ref());
+        let term = last_led.and_then(|act| act.term()?.parse().ok());
+
+        let acted_until = self.acted_until.get(&election).copied().unwrap_or_default();
+        let led_until = self.led_until.get(&term).copied().unwrap_or_default();
+        Moment(acted_until).max(led_until)
+    }
+}
+
+/// A task ends with its report. A trace without a task has none, and always counts as ended.
+fn has_ended(task: &Request) -> bool {
+    task.task.is_none() || task.outcome().is_some()
+}
+
+/// Returns the outcome of a task that has ended, or `None` if it is unknown.
+fn outcome(task: &Request) -> Option<Name> {
+    // An orphan's parent span, which would record the outcome, is missing.
+    if task.task.is_none() && task.error().is_none() && task.acts.iter().any(|act| act.is_orphan) {
+        return None;
+    }
+
+    Some(match task.outcome() {
+        Some(reported) => reported.clone(),
+        None if task.error().is_some() => "failed".into(),
+        None => "done".into(),
+    })
+}
+
+fn was_resumed_after_loss(task: &Request) -> bool {
+    task.resumed > 0 && task.acts.iter().any(Act::shows_loss)
+}
+
+fn is_unpriced(act: &Act) -> bool {
+    act.kind == Kind::Model && act.error.is_none() && act.cost.is_none()
+}
+
+fn percentiles(spread: &Spread<f64>) -> Value {
+    json!({ "p50": spread.percentile(50), "p99": spread.percentile(99) })
 }
 
 fn add_usage<T>(spread: &mut Spread<T>, amount: f64, is_lower_bound: bool) {
