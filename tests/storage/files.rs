@@ -347,7 +347,7 @@ fn missing_write_permission_is_refused_with_advice() {
     let is_root = fs::OpenOptions::new().write(true).open(file_in(dir.path())).is_ok();
     // As root the test needs a copy of itself that another user can run.
     let mut child = play("load", dir.path(), is_root.then_some(65534)).expect("it starts");
-    let _pipe = wait_for_line(&mut child, "let the user that runs this node read and write it");
+    let _pipe = wait_for_line(&mut child, "use the account that owns it");
     child.wait().expect("it was started");
 }
 

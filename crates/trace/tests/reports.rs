@@ -142,6 +142,9 @@ fn member_samples() -> Vec<Report> {
         check_error: some("no database"),
         has_custom_transport: Some(true),
         settings: words("release=0.1.4 priority=100"),
+        cannot_vote: words("b"),
+        journal_error: some("disk full"),
+        declares_no_job: true,
         ..plain_sign()
     };
     let ended = Condition {
@@ -274,6 +277,9 @@ fn plain_sign() -> Alive {
         continuous_jobs: None,
         requests: None,
         check_error: None,
+        cannot_vote: Vec::new(),
+        journal_error: None,
+        declares_no_job: false,
         progress: Progress::default(),
     }
 }
@@ -308,6 +314,8 @@ fn condition() -> Condition {
         cause: some("expired"),
         jobs: words("sync mail"),
         blocked_jobs: words("sync"),
+        in_progress: words("mail"),
+        links: words("b=c"),
         clocks_ahead_ms: words("b=-800"),
     }
 }

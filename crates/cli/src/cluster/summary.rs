@@ -55,14 +55,7 @@ pub(crate) fn election_summary(group: &Group, election: &ElectionStatus) -> Stri
         return format!("election T{}", election.term);
     }
 
-    // The line ends like `(connection closed; leaderless 2.5s)`, and may have given that cause.
-    let line = rounded(election.told.lines().next().unwrap_or_default());
-    match line.rsplit_once(" (").and_then(|(story, end)| Some((story, end.split_once("; ")?))) {
-        Some((story, (cause, gap))) if cause == "transfer" || story.contains(cause) => {
-            format!("{story} ({gap}")
-        }
-        _ => line,
-    }
+    rounded(election.told.lines().next().unwrap_or_default())
 }
 
 /// Rounds each duration such as `2483.063ms` in a member's text. Columns stay aligned.

@@ -3,10 +3,11 @@
 use std::collections::BTreeSet;
 
 use hustings::internal::conditions::{ConditionKind, Subject, pause_advice};
-use hustings_trace::internal::advice::{Case, Situation, Target, remedy, root};
+use hustings::status::WaitCode;
+use hustings_trace::internal::advice::{Case, Restart, Situation, Target, remedy};
 use hustings_trace::internal::explain::{Cause, Diagnosis};
 
-const CASES: [Case<'_>; 17] = [
+const CASES: [Case<'_>; 19] = [
     Case::Usual,
     Case::SecondProcess,
     Case::FollowerDisk,
@@ -14,15 +15,17 @@ const CASES: [Case<'_>; 17] = [
     Case::Standby(None),
     Case::Standby(Some("drained")),
     Case::FailsOnlyOnLeader,
-    Case::Recovered,
+    Case::ReplacedDisk,
+    Case::Restart(Restart::Run),
+    Case::Restart(Restart::ContinuousJob),
     Case::Failed,
     Case::StillRuns,
-    Case::Waits("backoff"),
-    Case::Waits("clock"),
-    Case::Waits("commit"),
-    Case::Waits("member"),
-    Case::Waits("stuck_attempt"),
-    Case::Waits("turn"),
+    Case::Waits(Some(WaitCode::Backoff)),
+    Case::Waits(Some(WaitCode::Clock)),
+    Case::Waits(Some(WaitCode::Commit)),
+    Case::Waits(Some(WaitCode::Member)),
+    Case::Waits(Some(WaitCode::StuckAttempt)),
+    Case::Waits(Some(WaitCode::Turn)),
     Case::NoJobs,
 ];
 
@@ -31,7 +34,7 @@ const PRICES: [(&str, &[&str]); 10] = [
     ("tolerate_pauses", &["longer", "without work"]),
     ("`drain_limit`", &["may then wait"]),
     ("job cancel", &["lost", "loses"]),
-    ("job pause", &["skips"]),
+    ("job pause", &["skips", "stops it"]),
     ("--clear-jobs", &["forgets"]),
     ("disk recover", &["forget"]),
     ("empty their disks", &["lost"]),
@@ -166,18 +169,6 @@ fn each_remedy_of_a_cause_names_its_member_and_states_its_price() {
         assert!(!text.contains("--clear-jobs"), "{text}");
         assert!(text.contains("faulty") || of_group.contains(&cause), "{cause:?}: {text}");
     }
-}
-
-#[test]
-fn lost_disks_explain_every_condition_of_a_group_without_a_leader() {
-    use ConditionKind::*;
-    let held = [DiskAdmissionImpossible, DiskNotAdmitted, NoLeader, NoQuorum, JobOverdue];
-    for kind in held {
-        assert_eq!(root(kind, false, &|it| held.contains(&it)), DiskAdmissionImpossible);
-    }
-
-    // With a leader, a new disk only has to wait.
-    assert_eq!(root(DiskNotAdmitted, true, &|it| it == NoQuorum), DiskNotAdmitted);
 }
 
 #[test]

@@ -34,7 +34,10 @@ pub(super) fn io_error(action: &'static str, path: &Path, source: io::Error) -> 
         return StorageError::Locked { path: path.to_owned(), by_this_process: false };
     }
     let advice = match (source.kind(), action) {
-        (ErrorKind::PermissionDenied, _) => "let the user that runs this node read and write it",
+        (ErrorKind::PermissionDenied, _) => {
+            "use the account that owns it, or give it to this one with `chown -R`. To only read it, \
+             join its group, which `ls -ld` shows"
+        }
         (ErrorKind::StorageFull | ErrorKind::QuotaExceeded, _) => "free some space on that disk",
         (ErrorKind::ReadOnlyFilesystem, _) => {
             "mount its file system writable, or choose another directory"

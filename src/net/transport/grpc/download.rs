@@ -1,5 +1,6 @@
 //! The client of `GET /journal`, which serves a member's log of election events, for the CLI.
 
+use std::fmt::Display;
 use std::future::poll_fn;
 use std::pin::Pin;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -41,7 +42,9 @@ pub enum DownloadError {
     NoJournal(String),
     /// The member does not let this caller read its journal. Holds its error message.
     Refused(String),
-    /// The download was interrupted, or the member could not serve it.
+    /// The member has paused for longer than the caller's limit.
+    Stalled(String),
+    /// The download was interrupted or passed a fixed limit, or the member could not serve it.
     Failed(String),
 }
 
@@ -68,9 +71,7 @@ pub async fn journal(
     }
 
     let read = timeout(DURATION_MAX, read(body, limit)).await;
-    let lines = read.unwrap_or_else(|_| Err(format!("it took more than {DURATION_MAX:?}")));
-    let lines =
-        lines.map_err(|why| DownloadError::Failed(format!("the download failed: {why}")))?;
+    let lines = read.map_err(|_| failed(format_args!("it took more than {DURATION_MAX:?}")))??;
 
     let text = |name| {
         Some(percent_decode(head.headers.get(name)?.as_bytes()).decode_utf8_lossy().into_owned())
@@ -94,17 +95,22 @@ pub async fn journal(
     }
 }
 
-async fn read(mut body: Incoming, pause_max: Duration) -> Result<Vec<u8>, String> {
+fn failed(why: impl Display) -> DownloadError {
+    DownloadError::Failed(format!("the download failed: {why}"))
+}
+
+async fn read(mut body: Incoming, pause_max: Duration) -> Result<Vec<u8>, DownloadError> {
+    let stalled =
+        |_| DownloadError::Stalled(format!("the download failed: no data for {pause_max:?}"));
+
     let mut lines = Vec::new();
     loop {
         let next = timeout(pause_max, poll_fn(|context| Pin::new(&mut body).poll_frame(context)));
-        let Some(frame) = next.await.map_err(|_| format!("no data for {pause_max:?}"))? else {
-            return Ok(lines);
-        };
+        let Some(frame) = next.await.map_err(stalled)? else { return Ok(lines) };
 
-        let data = frame.map_err(|error| error.to_string())?.into_data().unwrap_or_default();
+        let data = frame.map_err(failed)?.into_data().unwrap_or_default();
         if lines.len() + data.len() > LEN_MAX {
-            return Err(format!("the journal is larger than {} MiB", LEN_MAX >> 20));
+            return Err(failed(format_args!("the journal is larger than {} MiB", LEN_MAX >> 20)));
         }
         lines.extend_from_slice(&data);
     }

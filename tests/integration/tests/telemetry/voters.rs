@@ -175,7 +175,7 @@ impl Cluster {
 
     /// The state of the disk of `n1`, as member `by` sees it in the first group.
     async fn disk_of_n1(&self, by: usize) -> String {
-        self.members[by][0].status().await.member(&node(1)).expect("a member").disk.clone()
+        self.members[by][0].status().await.member(&node(1)).expect("a member").disk.to_string()
     }
 
     /// The leader's `raft.members.can_vote`.

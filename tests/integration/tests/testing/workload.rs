@@ -196,7 +196,7 @@ async fn status(cluster: &TestCluster, job: &str) -> JobStatus {
 }
 
 async fn losses(cluster: &TestCluster, job: &str) -> Vec<String> {
-    status(cluster, job).await.lost.into_iter().map(|loss| loss.reason).collect()
+    status(cluster, job).await.lost.into_iter().map(|loss| loss.reason.to_string()).collect()
 }
 
 async fn term(cluster: &TestCluster) -> u64 {

@@ -111,7 +111,7 @@ fn other_changes_during_retries_are_printed_at_once() {
 fn a_new_rating_is_printed_at_once_and_ageing_progress_is_no_change() {
     let retry = || attempt(5, "request 5 timed out");
     let lowered = changed(retry(), |status| {
-        status.conditions[0].severity = Some("ticket".to_owned());
+        status.conditions[0].severity = Some("ticket".into());
         status.conditions[0].blocks_rollout = Some(false);
     });
     let lines = folding().lines(&lowered, Duration::ZERO).join("\n");

@@ -4,20 +4,25 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write};
 
+use hustings::event::Outcome;
+use hustings::message::Reason;
+use hustings::status::Coded;
 use hustings_trace::internal::{BallotCast, Ballots};
 use hustings_trace::{Ballot, Checker, Fact, Name, Record, Source};
 
-/// The votes of one term in each group, as their voters recorded them.
+/// The votes of each group's elections, as their voters recorded them.
 pub(super) struct CastVotes {
     /// `None` selects the newest election.
     wanted: Option<u64>,
-    /// By cluster and group.
-    elections: BTreeMap<(Name, Name), Election>,
+    /// By cluster and group, and then by term.
+    groups: BTreeMap<(Name, Name), BTreeMap<u64, Election>>,
 }
 
 #[derive(Default)]
 struct Election {
-    term: u64,
+    has_leader: bool,
+    /// Each candidate, with the outcome of its campaign.
+    candidates: BTreeMap<Name, Option<Outcome>>,
     granted: BTreeMap<Vote, Source>,
     /// The reasons for which candidates have discarded votes.
     discarded: BTreeMap<Vote, Name>,
@@ -31,30 +36,37 @@ struct Vote {
 
 impl CastVotes {
     pub(super) fn new(wanted: Option<u64>) -> CastVotes {
-        CastVotes { wanted, elections: BTreeMap::new() }
+        CastVotes { wanted, groups: BTreeMap::new() }
     }
 
     pub(super) fn add(&mut self, record: &Record) {
+        let who = &record.who;
+        let scope = || (who.cluster.clone(), who.group.clone());
+        if let Fact::ElectionEnded { outcome, .. } = &record.fact
+            && let Some(term) = record.term
+            && let Some(election) = self.groups.get_mut(&scope()).and_then(|it| it.get_mut(&term))
+            && let Some(first) = election.candidates.get_mut(&who.node)
+        {
+            // The candidate's later pre-votes have the same term.
+            *first = first.or(Outcome::of_code(outcome));
+        }
+
         let is_wanted = |term: &u64| self.wanted.is_none_or(|wanted| wanted == *term);
         let Some(term) = election_term(record).filter(is_wanted) else { return };
-
-        let who = &record.who;
-        let election = self.elections.entry((who.cluster.clone(), who.group.clone())).or_default();
-        if term < election.term {
-            return;
-        }
-        if term > election.term {
-            *election = Election { term, ..Election::default() };
-        }
+        let election = self.groups.entry(scope()).or_default().entry(term).or_default();
 
         match &record.fact {
+            Fact::RoundStarted { .. } => {
+                election.candidates.entry(who.node.clone()).or_default();
+            }
+            Fact::Elected { .. } | Fact::Established { .. } | Fact::LeaderKnown { .. } => {
+                election.has_leader = true;
+            }
             Fact::VoteCast { granted: true, candidate, .. } => {
                 let vote = Vote { candidate: candidate.clone(), voter: who.node.clone() };
                 election.granted.entry(vote).or_insert_with(|| record.source.clone());
             }
-            Fact::VoteCounted { voter, reason, .. }
-                if matches!(&**reason, "amnesiac" | "duplicate_node") =>
-            {
+            Fact::VoteCounted { voter, reason, .. } if discards_vote(reason) => {
                 let vote = Vote { candidate: who.node.clone(), voter: voter.clone() };
                 election.discarded.insert(vote, reason.clone());
             }
@@ -68,14 +80,16 @@ impl CastVotes {
             return Ballots::of(checker, term);
         }
 
-        let terms = BTreeSet::from_iter(self.elections.values().map(|election| election.term));
+        let terms =
+            BTreeSet::from_iter(self.groups.values().filter_map(|it| Some(*selected(it)?.0)));
         let all = terms.into_iter().flat_map(|term| Ballots::of(checker, term));
         all.filter(|ballots| self.election_of(ballots).is_some()).collect()
     }
 
     fn election_of(&self, ballots: &Ballots) -> Option<&Election> {
-        let election = self.elections.get(&(ballots.cluster.clone(), ballots.group.clone()))?;
-        (election.term == ballots.term).then_some(election)
+        let elections = self.groups.get(&(ballots.cluster.clone(), ballots.group.clone()))?;
+        let (term, election) = selected(elections)?;
+        (*term == ballots.term).then_some(election)
     }
 
     /// Writes a line for each vote of that group which `ballots` leaves out.
@@ -96,6 +110,24 @@ impl CastVotes {
         }
         Ok(())
     }
+}
+
+/// Returns the newest election that took place. When members stop together, the leader hands over
+/// to one that is about to stop too, and nobody asks about that campaign.
+fn selected(elections: &BTreeMap<u64, Election>) -> Option<(&u64, &Election)> {
+    elections.iter().rfind(|(_, it)| !it.was_called_off()).or_else(|| elections.last_key_value())
+}
+
+impl Election {
+    fn was_called_off(&self) -> bool {
+        let have_all_stopped = self.candidates.values().all(|it| *it == Some(Outcome::Cancelled));
+        !self.has_leader && !self.candidates.is_empty() && have_all_stopped
+    }
+}
+
+/// Whether a candidate has refused to count a granted vote for this reason.
+fn discards_vote(reason: &str) -> bool {
+    matches!(Reason::of_code(reason), Some(Reason::Amnesiac | Reason::DuplicateNode))
 }
 
 /// Returns the term whose election the record proves. A pre-vote begins no term.

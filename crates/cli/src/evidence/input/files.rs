@@ -118,6 +118,16 @@ struct Origin<'o> {
     expansion: &'o ExpansionLimit,
 }
 
+fn access_remedy(error: &io::Error) -> &'static str {
+    match error.kind() {
+        io::ErrorKind::PermissionDenied => {
+            ". Only the member's account and group may read its files: use that account, or join \
+             the group, which `ls -ld` shows for the data directory"
+        }
+        _ => "",
+    }
+}
+
 impl Walker<'_> {
     fn path(&mut self, path: &Path, is_argument: bool) {
         let name = path.display().to_string();
@@ -131,7 +141,7 @@ impl Walker<'_> {
             return self.skip_file(&name, "it is not a regular file", false);
         };
         if let Err(error) = opened {
-            self.flaw(&name, 0, format!("cannot be opened: {error}"));
+            self.flaw(&name, 0, format!("cannot be opened: {error}{}", access_remedy(&error)));
         }
     }
 

@@ -39,10 +39,31 @@ pub(super) struct LiveJournals {
 #[derive(Debug, Clone)]
 pub(crate) struct MissingJournal {
     member: Member,
-    /// The machine-readable reason.
-    code: &'static str,
+    code: Lack,
     reason: String,
     remedy: &'static str,
+}
+
+/// Why a journal is missing.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Lack {
+    Unreachable,
+    Forwarded,
+    NoJournal,
+    Failed,
+    Incomplete,
+}
+
+impl Lack {
+    fn code(self) -> &'static str {
+        match self {
+            Lack::Unreachable => "unreachable",
+            Lack::Forwarded => "forwarded",
+            Lack::NoJournal => "no_journal",
+            Lack::Failed => "failed",
+            Lack::Incomplete => "incomplete",
+        }
+    }
 }
 
 #[derive(Debug, Clone, Default)]
@@ -156,7 +177,7 @@ impl LiveJournals {
 
             let remedy = survey.remedy_for(error).trim_end_matches('.');
             let member = Member { address: Some(address.clone()), ..Member::default() };
-            self.missing.push(member.missing("unreachable", reason(error), remedy));
+            self.missing.push(member.missing(Lack::Unreachable, reason(error), remedy));
         }
         reached_at.into_values().collect()
     }
@@ -172,7 +193,7 @@ impl LiveJournals {
                     .is_some_and(|name| (&name.0, &name.1) != (&cluster, &node)) =>
             {
                 let reason = format!("{node} of cluster {cluster} answers at that address");
-                ("unreachable", reason, "pass an address that leads only to this member")
+                (Lack::Unreachable, reason, "pass an address that leads only to this member")
             }
             Ok(Download { cluster, node, time, lines, write_error, .. }) => {
                 let address = member.address.as_deref().unwrap_or_default();
@@ -184,23 +205,28 @@ impl LiveJournals {
                     self.journals.push((name, lines));
                 }
                 match write_error {
-                    Some(error) => {
-                        ("incomplete", format!("it cannot be written: {error}"), "check its disk")
+                    Some(error) => (
+                        Lack::Incomplete,
+                        format!("it cannot be written: {error}"),
+                        "check its disk",
+                    ),
+                    None if is_empty => {
+                        (Lack::Failed, "its journal is empty".to_owned(), "try again")
                     }
-                    None if is_empty => ("failed", "its journal is empty".to_owned(), "try again"),
                     None => return,
                 }
             }
             Err(DownloadError::NoJournal(reason)) => (
-                "no_journal",
+                Lack::NoJournal,
                 reason,
                 "set `journal` to a file, or give `hustings run` a data directory and leave its journal on",
             ),
-            Err(DownloadError::Call(error)) => ("failed", reason(&error), retry),
+            Err(DownloadError::Call(error)) => (Lack::Failed, reason(&error), retry),
             Err(DownloadError::Refused(reason)) => {
-                ("failed", reason, "get that right, or copy its journal from its host")
+                (Lack::Failed, reason, "get that right, or copy its journal from its host")
             }
-            Err(DownloadError::Failed(reason)) => ("failed", reason, retry),
+            Err(DownloadError::Stalled(reason)) => (Lack::Failed, reason, retry),
+            Err(DownloadError::Failed(reason)) => (Lack::Failed, reason, COPY_REMEDY),
         };
         self.missing.push(member.missing(code, reason, remedy));
     }
@@ -224,16 +250,16 @@ impl Member {
     ) -> MissingJournal {
         match (error, partial) {
             (_, Some(_)) => self.missing(
-                "forwarded",
+                Lack::Forwarded,
                 "its address is not reachable from here".to_owned(),
                 "forward a port to it too and pass both addresses, or run this command on a member's host",
             ),
-            (Some(error), None) => self.missing("unreachable", reason(error), COPY_REMEDY),
-            (None, None) => self.missing("unreachable", "its address is unknown".to_owned(), COPY_REMEDY),
+            (Some(error), None) => self.missing(Lack::Unreachable, reason(error), COPY_REMEDY),
+            (None, None) => self.missing(Lack::Unreachable, "its address is unknown".to_owned(), COPY_REMEDY),
         }
     }
 
-    fn missing(self, code: &'static str, reason: String, remedy: &'static str) -> MissingJournal {
+    fn missing(self, code: Lack, reason: String, remedy: &'static str) -> MissingJournal {
         MissingJournal { member: self, code, reason, remedy }
     }
 }
@@ -257,7 +283,7 @@ impl MissingJournal {
         json!({
             "node": self.member.name.as_ref().map(|(_, node)| node),
             "address": self.member.address,
-            "code": self.code,
+            "code": self.code.code(),
             "reason": self.reason,
             "remedy": self.remedy,
         })
@@ -270,7 +296,7 @@ impl fmt::Display for MissingJournal {
         let MissingJournal { member: Member { name, address, .. }, code, reason, remedy } = self;
         let who = name.iter().map(|(_, node)| node.as_str()).chain(address.as_deref());
         let who = who.collect::<Vec<_>>().join(" at ");
-        let what = if *code == "incomplete" { "an incomplete" } else { "no" };
+        let what = if *code == Lack::Incomplete { "an incomplete" } else { "no" };
         write!(f, "{what} journal from {} ({}): {remedy}", printable(&who), printable(reason))
     }
 }

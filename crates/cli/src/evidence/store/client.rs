@@ -186,6 +186,9 @@ impl Backend<'_> {
 
         // The error's own text would repeat the URL, with its query.
         request.send().map_err(|error| {
+            if error.is_timeout() && !error.is_connect() {
+                return too_slow();
+            }
             let is_tls = error.is_connect() && url.scheme() == "https";
             causes(&error.without_url()) + if is_tls { HTTPS_REMEDY } else { "" }
         })
@@ -198,6 +201,13 @@ fn proxy_for(url: &Url) -> Result<Option<(String, String)>, String> {
     backend_proxy(&uri, &|name| std::env::var(name).ok())
 }
 
+fn too_slow() -> String {
+    format!(
+        "the response took more than {REQUEST_TIMEOUT:?}: ask for a shorter period with --since, or \
+         export the spans to a file"
+    )
+}
+
 fn causes(error: &dyn Error) -> String {
     let chain = std::iter::successors(Some(error), |error| (*error).source());
     Vec::from_iter(chain.map(ToString::to_string)).join(": ")
@@ -205,7 +215,10 @@ fn causes(error: &dyn Error) -> String {
 
 fn read(response: Response) -> Result<Vec<u8>, String> {
     let (mut from, mut body) = (response.take(BODY_BYTES_MAX), Vec::new());
-    from.read_to_end(&mut body).map_err(|error| causes(&error))?;
+    from.read_to_end(&mut body).map_err(|error| {
+        let inner = error.get_ref().and_then(|it| it.downcast_ref::<reqwest::Error>());
+        if inner.is_some_and(reqwest::Error::is_timeout) { too_slow() } else { causes(&error) }
+    })?;
     if body.len() as u64 == BODY_BYTES_MAX {
         return Err(format!(
             "the response exceeds {BODY_BYTES_MAX} bytes: export the spans to a file"

@@ -447,6 +447,8 @@ mod tests {
             conditions: Box::default(),
             minor_conditions: Box::default(),
             continuous_jobs: 0,
+            declares_no_job: false,
+            troubles: None,
             requests: None,
             progress: Progress { renewed_ago, ..Progress::default() },
         }))

@@ -13,7 +13,7 @@ pub(super) async fn give(cluster: &TestCluster, order: JobOrder) -> Result<JobOr
 pub(super) async fn run_to_end(cluster: &TestCluster, order: JobOrder) -> String {
     let id = give(cluster, order).await.unwrap().id;
     let leader = cluster.elector(cluster.leader().await);
-    cluster.within(HOUR, leader.wait_for_job_order(&id)).await.unwrap().result.unwrap()
+    cluster.within(HOUR, leader.wait_for_job_order(&id)).await.unwrap().result.unwrap().to_string()
 }
 
 #[tokio::test(start_paused = true)]

@@ -28,7 +28,7 @@ impl Observer for ReportedWaits {
 }
 
 async fn waits_for(cluster: &TestCluster, job: &str) -> String {
-    status(cluster, job).await.waits_for.unwrap_or_default()
+    status(cluster, job).await.waits_for.as_deref().unwrap_or_default().to_owned()
 }
 
 #[tokio::test(start_paused = true)]

@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use hustings::Leadership;
+use hustings::observer::ConditionKind::FollowersDisconnected;
 use hustings::testing::TestCluster;
 use tokio::time::sleep;
 
 use crate::cluster::health::Health;
-use crate::cluster::health::voters::*;
 use crate::cluster::survey::Group;
 use crate::commands::status::voters::describe;
 
@@ -50,7 +50,8 @@ async fn survey(cluster: &TestCluster) -> Group {
 async fn check_prediction(size: usize, cuts: u32) -> Option<bool> {
     let cluster = start(size, cuts).await;
     let group = survey(&cluster).await;
-    let lines = describe(&group).join("\n");
+    let health = Health::of(&group);
+    let lines = describe(&group, &health).join("\n");
     let Some((leader, _)) = group.leader() else {
         assert!(!lines.contains("spare"), "{cuts:b}: {lines}");
         return None;
@@ -66,10 +67,12 @@ async fn check_prediction(size: usize, cuts: u32) -> Option<bool> {
 
     // A member that lacks the leader, or is not ready, blocks a rollout for that reason.
     if group.statuses.values().all(|status| status.leader.is_some() && status.ready) {
-        let health = Health::of(&group);
-        assert_eq!(health.blocks_rollout(), !has_succeeded, "{cuts:b}: {health:?}");
-        assert_eq!(health.severity().is_some(), cuts != 0, "{cuts:b}: {health:?}");
-        assert_eq!(leader_reports_no_successor(&group), !has_succeeded, "{cuts:b}: {health:?}");
+        assert_eq!(health.judgement.blocks_rollout(), !has_succeeded, "{cuts:b}: {health:?}");
+        assert_eq!(health.has_problem(), cuts != 0, "{cuts:b}: {health:?}");
+
+        let mut reports = health.state.reports.iter();
+        let is_reported = reports.any(|it| it.kind == FollowersDisconnected && it.blocks_rollout);
+        assert_eq!(is_reported, !has_succeeded, "{cuts:b}: {health:?}");
     }
     Some(has_succeeded)
 }

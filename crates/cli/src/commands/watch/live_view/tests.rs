@@ -181,7 +181,7 @@ fn the_work_shows_as_running_only_while_the_group_is_healthy() {
     let recovered = changed(attempt(4, "error"), |status| status.conditions.clear());
     assert_eq!(work_lane(&mut view, [recovered]), "██▒▒█");
 
-    let working = |code: &str| changed(attempt(1, ""), |it| code.clone_into(&mut it.working));
+    let working = |code: &str| changed(attempt(1, ""), |it| it.working = code.into());
     let later = [working("stalled"), Survey::default(), working("no")];
     assert_eq!(work_lane(&mut view, later), "██▒▒█x?_");
 }
