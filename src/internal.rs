@@ -52,9 +52,11 @@ pub fn nanos(duration: std::time::Duration) -> u64 {
     crate::raft::types::nanos(duration)
 }
 
-/// The codes that only reports have. `status` exports the others.
+/// The enums of codes that statuses, journals and spans have.
 pub mod codes {
-    pub use crate::observe::codes::{OrderCode, StopCode};
+    pub use crate::observe::code::Code;
+    pub use crate::observe::codes::*;
+    pub use crate::raft::codes::Coded;
 }
 
 /// The table of conditions, for `hustings-trace`.

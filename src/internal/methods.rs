@@ -14,6 +14,8 @@ pub trait ElectorInternals: Sized {
     fn report_application(&self, event: ApplicationEvent);
     #[cfg(feature = "jobs")]
     fn declare_jobs(&self, names: &std::sync::Arc<std::collections::BTreeSet<String>>);
+    #[cfg(feature = "sim")]
+    fn execute(&self, order: super::Order) -> impl Future<Output = Option<Result<String, String>>>;
 }
 
 impl ElectorInternals for Elector {
@@ -28,6 +30,11 @@ impl ElectorInternals for Elector {
     #[cfg(feature = "jobs")]
     fn declare_jobs(&self, names: &std::sync::Arc<std::collections::BTreeSet<String>>) {
         Elector::declare_jobs(self, names);
+    }
+
+    #[cfg(feature = "sim")]
+    async fn execute(&self, order: super::Order) -> Option<Result<String, String>> {
+        Elector::execute(self, order).await
     }
 }
 

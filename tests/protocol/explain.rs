@@ -295,7 +295,7 @@ fn a_won_election_shows_its_phases_in_order() {
     assert_tree(
         &a_won_election().only(),
         "
-election T4: leader n1 of T3 silent for 1.3ms, connection closed; n2 asked; n0 granted; won 2 of 3 in 4.9ms (connection closed; leaderless 6.2ms)
+election T4: leader n1 of T3 silent for 1.3ms, connection closed; n2 asked; n0 granted; won 2 of 3 in 4.9ms (leaderless 6.2ms)
 ├─ pre-vote T4  1.03ms  won: 2 granted, 0 refused, 2 of 3 needed
 │  ├─ n0  granted                                               0.64ms (processed in 0.4ms)
 │  ├─ n1  no answer: connection refused                         0.2ms

@@ -51,6 +51,19 @@ pub(super) async fn execute(
     }
 }
 
+#[cfg(feature = "sim")]
+impl Elector {
+    /// Executes an operator's order as the member's port does. `None` if it waits for a run, and
+    /// must be repeated.
+    pub(crate) async fn execute(&self, order: Order) -> Option<Result<String, String>> {
+        match execute(self, false, std::slice::from_ref(self), order, None).await {
+            Ok(done) => Some(Ok(done)),
+            Err(NotDone::Refused(reason) | NotDone::Overtaken(reason)) => Some(Err(reason)),
+            Err(NotDone::RunInProgress) => None,
+        }
+    }
+}
+
 #[cfg_attr(not(feature = "jobs"), allow(unused_variables, reason = "only job orders record it"))]
 async fn execute_now(
     elector: &Elector,

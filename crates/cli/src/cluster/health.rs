@@ -141,3 +141,6 @@ pub(crate) fn target(group: &Group) -> Option<Target> {
     };
     Some(Target { address, group: name, tls: group.tls_flag.clone(), evidence: None })
 }
+
+#[cfg(test)]
+mod tests;

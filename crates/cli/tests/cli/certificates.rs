@@ -25,12 +25,13 @@ async fn status_exits_with_1_until_a_certificate_near_its_expiry_is_renewed() {
     assert!(exit == 1 && text.contains("expires in 2 hours: replace it"), "{text}");
     let (exit, json) = hustings_status(&address, &client, &["--json"]).await;
     assert!(exit == 1 && json.contains(r#""kind":"certificate_expiring""#), "{json}");
-    assert!(text.contains("first certificate expiry: a, 2h "), "{text}");
     let status: serde_json::Value = serde_json::from_str(&json).expect("one line of JSON");
     assert_eq!(status["certificate_remaining_ms"].as_u64().map(|ms| ms / 3_600_000), Some(2));
 
     authority.files(&["a"], valid(-HOUR, 23 * HOUR)).write(directory.path());
     until_told("exit 0", async || hustings_status(&address, &client, &[]).await.0 == 0).await;
+    let (_, text) = hustings_status(&address, &client, &[]).await;
+    assert!(text.contains("first certificate expiry: a, 22h "), "{text}");
     drop(lead);
     patiently(elector.shutdown()).await;
 }

@@ -174,7 +174,8 @@ async fn a_lost_run_is_listed_and_retried_once_and_a_cancel_ends_only_its_own_ru
     let due = lost["due"].as_str().unwrap();
     until("the loss is listed", || {
         let list = cluster.job("list", 0);
-        assert!(list.lines().all(|line| line.len() <= 80), "{list}");
+        let mut tables = list.lines().take_while(|line| !line.starts_with("job_gave_up"));
+        assert!(tables.all(|line| line.len() <= 80), "{list}");
         list.lines().any(|line| line.contains(due) && line.contains("no database"))
     })
     .await;

@@ -136,12 +136,12 @@ async fn a_voter_that_answers_the_tool_but_not_the_leader_is_unreachable() {
 async fn a_voter_that_does_not_hear_the_leader_pages_only_if_it_reaches_no_quorum() {
     let page = |kind| condition(kind, "page", true);
     for (conditions, severity, codes) in [
-        (json!([]), "ticket", ""),
-        (json!([condition("no_leader", "ticket", true)]), "ticket", "no_leader "),
+        (json!([]), "ticket", "unreachable"),
+        (json!([condition("no_leader", "ticket", true)]), "ticket", "no_leader"),
         // Its job table is old.
-        (json!([page("job_gave_up")]), "ticket", ""),
-        (json!([page("no_leader")]), "page", "no_leader "),
-        (json!([page("no_quorum")]), "page", "no_quorum "),
+        (json!([page("job_gave_up")]), "ticket", "unreachable"),
+        (json!([page("no_leader")]), "page", "no_leader"),
+        (json!([page("no_quorum")]), "page", "no_quorum"),
     ] {
         let [a, ..] = group(|[a, b, _]| {
             a["promise_ms"] = 2_600.into();
@@ -152,7 +152,7 @@ async fn a_voter_that_does_not_hear_the_leader_pages_only_if_it_reaches_no_quoru
         })
         .await;
 
-        let verdict = format!("degraded {severity} {codes}unreachable other_leader");
+        let verdict = format!("degraded {severity} {codes}");
         assert_verdict(&a, 1, &verdict).await;
     }
 }
@@ -334,7 +334,7 @@ async fn a_terminal_gets_the_words_of_a_pipe_and_the_verdict_again_if_it_is_too_
 }
 
 #[tokio::test]
-async fn only_a_group_of_several_members_has_rollouts_heartbeats_and_former_leaders() {
+async fn only_a_group_of_several_members_has_rollouts_and_former_leaders() {
     let told = "election T2: no leader before; a asked\n└─ vote T2 won";
     for members in [1, 3] {
         let [a, ..] = group(|[a, ..]| {
@@ -347,9 +347,10 @@ async fn only_a_group_of_several_members_has_rollouts_heartbeats_and_former_lead
         .await;
 
         let (_, out, _) = ask(&["status", "--elections", "--timeout", "60s", &a]).await;
-        for words in ["must wait", "blocks a rollout", "heartbeats", "spare", "no leader before"] {
+        for words in ["must wait", "blocks a rollout", "spare", "no leader before"] {
             assert_eq!(out.contains(words), members > 1, "{words}: {out}");
         }
+        assert!(!out.contains("heartbeats"), "a routine line beside a problem: {out}");
         assert!(out.contains("End urgent.") && out.contains("\n└─ vote T2 won\n"), "{out}");
         assert_verdict(&a, 1, "degraded page urgent").await;
     }
@@ -376,7 +377,7 @@ async fn the_remedy_for_an_overrun_is_given_only_after_one() {
         .await;
 
         let (_, out, _) = ask(&["status", "--timeout", "60s", &a]).await;
-        assert!(out.contains(" report --all`"), "{out}");
+        assert!(out.contains(" report --due TIME`"), "{out}");
         assert_eq!(out.matches(REMEDY).count(), expected, "{reasons:?}: {out}");
     }
 }

@@ -38,6 +38,7 @@ pub(super) fn of(state: &GroupState, voters: &Voters) -> Vec<Problem> {
         problems.extend(of_member(state, node, member));
     }
     problems.extend(missing_successor(state, voters));
+    problems.extend(recent_pauses(state));
     problems.extend(mixed_versions(state));
     problems
 }
@@ -202,6 +203,19 @@ fn missing_successor(state: &GroupState, voters: &Voters) -> Option<Problem> {
     let kind = ConditionKind::FollowersDisconnected;
     let text = format!("{}, so that none of them could take over", kind.words());
     Some(Problem::unraised(kind, &text))
+}
+
+/// A pause is intended, so it becomes a condition only after an hour. Its way back is shown at once.
+fn recent_pauses(state: &GroupState) -> Option<Problem> {
+    let kind = ConditionKind::JobPaused;
+    let paused = state.jobs.iter().filter(|(_, job)| job.is_paused);
+    let paused = Vec::from_iter(paused.map(|(name, _)| name));
+    if paused.is_empty() || state.reports_of(kind).next().is_some() {
+        return None;
+    }
+
+    let text = format!("an operator has paused {}", list(&paused));
+    Some(Problem::note(ProblemKind::Condition(kind.into()), None, &text))
 }
 
 /// Every rolling upgrade passes through mixed versions, so they are only mentioned.

@@ -3,10 +3,10 @@
 
 use hustings::observer::ConditionKind::{
     self, ClusterExists, CommandFailing, CommitStalled, DiskAdmissionImpossible, DiskNotAdmitted,
-    JobFailing, JobGaveUp, JobMissed, JobOrderIgnored, JobOverdue, JobRetrying, JobTable,
-    JobUndeclared, LeadsWithoutWork, NoLeader, NoQuorum, NotAMember, OtherBootstrap, OtherCluster,
-    StorageFailed, TermExhausted, TooFar, UnknownNode, WaitsForMembers, WorkFailing, WorkStalled,
-    WrongAddress,
+    JobFailing, JobGaveUp, JobMissed, JobOrderIgnored, JobOverdue, JobPaused, JobRetrying,
+    JobTable, JobUndeclared, LeadsWithoutWork, NoLeader, NoQuorum, NotAMember, OtherBootstrap,
+    OtherCluster, StorageFailed, TermExhausted, TooFar, UnknownNode, WaitsForMembers, WorkFailing,
+    WorkStalled, WrongAddress,
 };
 use hustings::status::ConditionCause;
 
@@ -77,12 +77,14 @@ fn roots_without_leader(state: &GroupState, problem: &Problem) -> &'static [Root
             Any(DiskNotAdmitted),
             Any(NotAMember),
         ],
-        Some(NoQuorum) => &[Any(DiskAdmissionImpossible), Newcomer, AbsentVoter, Any(WrongAddress)],
+        Some(NoQuorum) => {
+            &[Any(DiskAdmissionImpossible), Newcomer, AbsentVoter, Any(WrongAddress), Any(TooFar)]
+        }
         Some(DiskNotAdmitted) => &[Any(DiskAdmissionImpossible), Any(NoQuorum), AbsentVoter],
         Some(NotAMember | ClusterExists) => &[Any(DiskAdmissionImpossible)],
         Some(WaitsForMembers) => &[Any(DiskAdmissionImpossible), Newcomer, Any(WrongAddress)],
         // Only a leader runs jobs, or takes an order about one.
-        Some(JobOverdue | JobGaveUp | JobMissed) => &[Any(NoLeader)],
+        Some(JobOverdue | JobGaveUp | JobMissed | JobPaused) => &[Any(NoLeader)],
         Some(UnknownNode) => &[Newcomer],
         _ => roots_at_any_time(state, problem),
     }

@@ -46,7 +46,7 @@ fn a_usual_incident_fits_one_screen_with_its_cause_and_each_vote() {
 fn an_unknown_cause_leaves_no_advice_without_a_subject() {
     let review = seen_by("default_freeze.journal", "n1", "02:05:08");
 
-    assert!(!review.brief().contains("\nDo: "), "{}", review.brief());
+    assert!(!review.brief().contains("Do: to find "), "{}", review.brief());
     assert!(review.to_string().contains("Do: to find out what happened to n0, "), "{review}");
 }
 
@@ -74,7 +74,7 @@ fn an_older_pause_does_not_stand_in_for_the_silence_of_the_last_leader() {
     let (_, review) = whole("second_leader_frozen.journal");
     let brief = review.brief();
 
-    assert!(brief.contains("Do: bring n1 back") && !brief.contains("what paused n2"), "{brief}");
+    assert!(brief.contains("Do: start n1, ") && !brief.contains("what paused n2"), "{brief}");
     assert!(brief.contains("1 other incident: PAUSED PROCESS of n2"), "{brief}");
     assert!(!brief.contains("A stall of") && review.to_string().contains("A stall of"), "{brief}");
 }
@@ -96,7 +96,7 @@ fn no_rollback_is_advised_for_work_that_has_recovered() {
 #[test]
 fn a_pause_is_advised_only_while_a_job_may_keep_killing_its_process() {
     let (_, review) = whole("job_kills_its_process.journal");
-    let expected = "If a job kills it, `hustings job pause ADDRESS report` skips that job's runs";
+    let expected = "Only job report was in progress each time. `hustings job pause ADDRESS report`";
     assert!(review.advice().contains(expected), "{review}");
     assert!(review.advice().contains("Resume it if the exits go on"), "{review}");
 
@@ -123,7 +123,7 @@ fn a_restart_loop_names_its_job_before_the_last_death_is_recorded() {
 fn the_remedy_says_when_a_retry_has_left_losses_that_the_table_may_lack() {
     let limit = "The job table keeps ten losses of a job";
     let before = until("job_kills_its_member.journal", "05:52:50").brief();
-    assert!(before.contains("command --all") && !before.contains(limit), "{before}");
+    assert!(before.contains("job retry ADDRESS command") && !before.contains(limit), "{before}");
 
     let after = whole("job_kills_its_member.journal").1.brief();
     assert!(after.contains("10 made up") && after.contains(limit), "{after}");

@@ -100,14 +100,18 @@ impl Report<'_> {
         found
     }
 
-    /// Each has one entry before the incident, and the next remedy there is its own.
+    /// Each has one entry before the incident. A remedy follows there, or ends the short report.
     fn conditions(&self) -> Vec<String> {
         let present = self.present();
         let codes = self.json["state"]["conditions"].as_object().expect("conditions").keys();
         let lacks = |code: &&String| {
             let names = |line: &&str| line.contains(&format!("{code} ("));
             let mut rest = present.iter().skip_while(|line| !names(line));
-            present.iter().filter(|line| names(line)).count() != 1 || !rest.any(is_remedy)
+            let has_remedy = match self.is_full {
+                true => rest.any(is_remedy),
+                false => self.lines.last().is_some_and(is_remedy),
+            };
+            present.iter().filter(|line| names(line)).count() != 1 || !has_remedy
         };
         codes.filter(lacks).map(|code| format!("the entry or the remedy of {code}")).collect()
     }
@@ -139,8 +143,10 @@ impl Report<'_> {
         let names = names.chain(undeclared.map(|it| text(&it["job"])));
         let mut found = unnamed(names, &self.list("Jobs"), "job");
 
-        let can_resume = self.present().iter().any(|it| is_remedy(it) && it.contains("job resume"));
-        let lacks_remedy = !all(&jobs["paused"]).is_empty() && !can_resume;
+        // Only a leader takes the order.
+        let can_resume = self.lines.iter().any(|it| is_remedy(it) && it.contains("job resume"));
+        let has_leader = !self.json["state"]["leader"].is_null();
+        let lacks_remedy = !all(&jobs["paused"]).is_empty() && has_leader && !can_resume;
         found.extend(lacks_remedy.then(|| "the remedy for a pause".to_owned()));
         found
     }

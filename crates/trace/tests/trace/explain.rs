@@ -46,7 +46,7 @@ fn every_format_gives_the_same_causes() {
         assert_eq!(planned.cause.cause, Cause::Planned, "{files:?}\n{planned}");
         if files == JOURNALS {
             let guide = include_str!("../../../../docs/incidents.md");
-            let why = review(&history, Wanted::Newest).expect("a review").brief();
+            let why = review(&history, Wanted::Newest).expect("a review").summary();
             assert!(guide.contains(&why), "the guide says otherwise:\n{why}");
         }
 

@@ -267,7 +267,7 @@ fn copied_directories_and_rotated_journals_are_not_blamed_on_the_network() {
         ("leader_copied_late_exit.journal", "misconfigured n1", "Gap: no work for 2.4"),
         ("crash_beside_copy.journal", "crash n1", "Gap: no work for up to 2.6"),
         ("restored_follower.journal", "lost_disk n1", "DEGRADED (ticket): work is running"),
-        ("crash_after_restore.journal", "crash n2", "bring n2 back"),
+        ("crash_after_restore.journal", "crash n2", "Do: start n2, "),
     ] {
         let (_, review) = whole(sample);
         let has = |cause| findings(&review).iter().any(|it| it.contains(cause));

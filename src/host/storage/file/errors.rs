@@ -112,7 +112,7 @@ mod tests {
             ("open", Errno::ROFS, "mount its file system writable"),
             ("write", Errno::NOSPC, "free some space"),
             ("write", Errno::DQUOT, "free some space"),
-            ("open", Errno::ACCESS, "let the user"),
+            ("open", Errno::ACCESS, "use the account that owns it"),
             ("sync", Errno::STALE, "not on a network file system"),
             ("open", Errno::MFILE, "open files"),
             ("sync", Errno::IO, "check that disk"),

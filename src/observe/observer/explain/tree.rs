@@ -30,6 +30,14 @@ impl fmt::Display for ElectionSummary {
     }
 }
 
+/// Whether the campaign's summary says all there is to say about its start.
+fn has_told_trigger(campaign: &Campaign) -> bool {
+    matches!(campaign.trigger, Trigger::Transfer | Trigger::ConnectionLost)
+        && campaign.summary.is_some()
+        && campaign.attempt <= 1
+        && campaign.waited.is_none()
+}
+
 impl ElectionSummary {
     fn write_campaign_title(&self, f: &mut fmt::Formatter<'_>, campaign: &Campaign) -> fmt::Result {
         match &campaign.summary {
@@ -37,6 +45,21 @@ impl ElectionSummary {
             None => write!(f, "{} of {}: open", self.term, self.candidate)?,
         }
 
+        let leaderless = campaign.establishing.as_ref().and_then(|it| it.leaderless);
+        match leaderless {
+            Some(gap) if has_told_trigger(campaign) => write!(f, " (leaderless {})", Millis(gap))?,
+            _ => self.write_circumstances(f, campaign)?,
+        }
+
+        match &campaign.leader {
+            Some((leader, term, at)) if *leader != self.candidate => {
+                write!(f, ", {leader} leads {term} after {}", Millis(at.since(self.started)))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn write_circumstances(&self, f: &mut fmt::Formatter<'_>, campaign: &Campaign) -> fmt::Result {
         f.write_str(" (")?;
         if campaign.attempt > 1 {
             write!(f, "attempt {}; ", campaign.attempt)?;
@@ -60,14 +83,7 @@ impl ElectionSummary {
         if let Some(gap) = campaign.establishing.as_ref().and_then(|e| e.leaderless) {
             write!(f, "; leaderless {}", Millis(gap))?;
         }
-        f.write_str(")")?;
-
-        match &campaign.leader {
-            Some((leader, term, at)) if *leader != self.candidate => {
-                write!(f, ", {leader} leads {term} after {}", Millis(at.since(self.started)))
-            }
-            _ => Ok(()),
-        }
+        f.write_str(")")
     }
 
     fn write_voter_title(&self, f: &mut fmt::Formatter<'_>, asked: &Asked) -> fmt::Result {

@@ -113,6 +113,8 @@ fn emitted_spans_match_the_registry() {
     // Every report may name the leader, but a member that has not started knows none.
     let mut promised = Audit::promised();
     promised.remove("raft.member.start_failed Internal: raft.leader.id");
+    // No play has a journal. `hustings-trace`'s suite `reports` writes and reads this attribute.
+    promised.remove("raft.alive Internal: raft.journal.error");
     // Only the built-in exporter adds this span: see `export/index.rs`.
     promised.retain(|entry| !entry.starts_with("raft.index "));
     let missing: Vec<_> = promised.difference(&audit.seen).cloned().collect();

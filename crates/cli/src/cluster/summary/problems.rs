@@ -92,9 +92,9 @@ fn messages(group: &Group, health: &Health, entry: &Entry<'_>, members: usize) -
 
     let mut own = entry.described();
     own.retain(|problem| {
-        let names_jobs = problem.report.as_ref().is_some_and(|report| !report.jobs.is_empty());
-        let is_restated = (is_of_failures(problem) && names_jobs && !errors.is_empty())
-            || (is_of_losses(problem) && lost.is_some());
+        let is_restated =
+            (is_of_failures(problem) && !errors.is_empty() && is_in_table(group, problem))
+                || (is_of_losses(problem) && lost.is_some());
         !is_restated
     });
 
@@ -116,6 +116,25 @@ fn messages(group: &Group, health: &Health, entry: &Entry<'_>, members: usize) -
         lines.extend(lost);
     }
     lines
+}
+
+/// Whether the problem names jobs, and its member has no other error for them than the job table.
+fn is_in_table(group: &Group, problem: &Problem) -> bool {
+    let Some(report) = problem.report.as_ref().filter(|it| !it.jobs.is_empty()) else {
+        return false;
+    };
+    if problem.condition() != Some(WorkFailing) {
+        return true;
+    }
+
+    let status = group.statuses.values().find(|status| report.node == status.node.as_str());
+    let Some(work) = status.and_then(|status| status.work.as_ref()) else { return true };
+    let table = crate::cluster::jobs::of(group);
+    report
+        .jobs
+        .iter()
+        .filter_map(|job| work.jobs.get(&**job)?.error.as_ref())
+        .all(|own| table.iter().any(|job| job.error.as_ref() == Some(own)))
 }
 
 /// Whether the entry has the group's first problem of that sort.

@@ -105,7 +105,7 @@ fn fences_rise_through_a_crash_loop_and_a_lost_majority() {
     await_report(&cluster, "too few members with their disks");
     // The last disk goes too, so no term is left to read. The old record survives on the others.
     replace(&mut cluster, &["c"]);
-    await_report(&cluster, "not ready: its disk has no vote");
+    await_report(&cluster, "this disk has no vote");
 
     stop(&mut cluster, &NODES);
     fs::remove_file(cluster.path("crash")).expect("the job is repaired");
@@ -119,7 +119,7 @@ fn fences_rise_without_a_resource_when_all_members_are_replaced_at_once() {
     let (mut cluster, mut floor) = (started(), 0);
     for _ in 0..2 {
         replace(&mut cluster, &NODES);
-        await_report(&cluster, "not ready: it is not a member");
+        await_report(&cluster, "this node is not a member");
         stop(&mut cluster, &NODES);
         floor = floor_above(floor);
         bootstrap(&mut cluster, floor);

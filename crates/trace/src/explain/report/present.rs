@@ -5,11 +5,14 @@ use std::collections::BTreeSet;
 
 use hustings::observer::ConditionKind::{self, JobFailing, JobGaveUp, JobMissed, WorkFailing};
 
+use hustings::status::ConditionCause;
+
 use super::health::is_of_jobs;
 use super::lines::{Form, Line};
 use super::review::Review;
 use super::signs::describe_condition;
 use super::words::short_list;
+use crate::advice::{self, Advice};
 use crate::explain::diagnosis::Cause;
 use crate::explain::timeline::Reported;
 use crate::judge::{Entry, ProblemKind};
@@ -26,6 +29,7 @@ impl Review {
         let mut lines = vec![self.verdict_lines()];
         lines.extend(facts.voters.lines(form));
         lines.extend(others.into_iter().flat_map(|entry| self.entry_lines(entry, form)));
+        lines.extend(self.unrecorded_suspects());
         if facts.links.is_present && (form == Form::Full || !self.explains_broken_links()) {
             lines.extend(facts.links.lines(form));
         }
@@ -50,6 +54,22 @@ impl Review {
         let mut problems = self.state.judgement.problems.iter();
         self.is_about_the_present()
             && problems.any(|it| it.severity.is_some() && it.remedy.is_some())
+    }
+
+    /// An older member does not report which runs were in progress, but its past attempts show it.
+    fn unrecorded_suspects(&self) -> Option<Line> {
+        let cause = self.verdict.causes.first().filter(|it| it.is_judged_in_present())?;
+        let suspects = cause.suspects();
+
+        let mut reports = self.state.reported.iter().filter_map(|it| it.details.as_ref());
+        let is_recorded =
+            reports.any(|it| it.cause.as_deref() == Some(ConditionCause::Died.code()));
+        if suspects.is_empty() || is_recorded || !self.has_present_remedy() {
+            return None;
+        }
+
+        let advice = Advice::new("a job may kill its process.") + advice::name_suspects(&suspects);
+        Some(Line::new("").with_remedy(advice))
     }
 
     fn is_about_the_present(&self) -> bool {

@@ -3,6 +3,8 @@
 //! Each `Cause` has general advice. The diagnosis sets a `Remedy` other than `General` if the
 //! evidence supports something more specific, which then replaces it.
 
+use std::collections::BTreeSet;
+
 use super::words::list;
 use crate::Name;
 use crate::advice::{self, Advice, Case, Command, Situation};
@@ -202,13 +204,17 @@ impl Fault {
 
     /// A job that was running at each of several deaths may be their cause.
     fn with_suspects(&self, advice: Advice) -> Advice {
+        advice + advice::name_suspects(&self.suspects())
+    }
+
+    /// Returns the jobs that were in progress at each of several deaths, while those go on.
+    pub(super) fn suspects(&self) -> BTreeSet<&str> {
         for sign in &self.signs {
             if let (Sign::JobsRunning { suspects, .. }, false) = (sign, self.is_past) {
-                return advice
-                    + advice::name_suspects(&suspects.iter().map(|job| &**job).collect());
+                return suspects.iter().map(|job| &**job).collect();
             }
         }
-        advice
+        BTreeSet::new()
     }
 
     /// Whether its advice is only a way to find the cause.

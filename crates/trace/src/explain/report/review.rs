@@ -416,9 +416,9 @@ impl Review {
             return rows.join("\n");
         }
 
-        // The vote says nothing about a fault of the work, or about a later problem.
+        // The vote says nothing about a fault of the work, or about a present problem.
         let is_of_work = self.verdict.causes.first().is_some_and(Fault::is_of_work);
-        let is_past = self.is_earlier || (self.is_routine() && self.has_present_remedy());
+        let is_past = self.is_earlier || (self.is_newest && self.has_present_remedy());
         if !is_of_work && !is_past {
             rows.extend(self.winning_vote.iter().map(|vote| format!("{vote}.")));
         }

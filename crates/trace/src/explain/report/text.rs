@@ -86,8 +86,11 @@ impl Review {
             return facts;
         }
 
-        // A start or a planned change does not help with a present problem.
-        if !in_full && self.is_newest && self.is_routine() && self.has_present_remedy() {
+        // A start or a planned change does not help with a present problem, unless it took a member
+        // away.
+        let is_beside_the_point =
+            self.is_routine() && self.has_present_remedy() && !self.is_of_missing_member();
+        if !in_full && self.is_newest && is_beside_the_point {
             return facts;
         }
 
@@ -205,6 +208,7 @@ impl Review {
         let state = &self.state;
         let check = match state.status {
             Status::Healthy => None,
+            Status::Unknown if state.leader.is_some() && self.missing_evidence.is_some() => None,
             Status::Unknown => {
                 Some(ask_status(": the evidence does not show whether all members run."))
             }

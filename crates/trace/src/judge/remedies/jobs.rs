@@ -6,7 +6,7 @@ use hustings::observer::ConditionKind::{
     self, CommandFailing, JobFailing, JobGaveUp, JobMissed, JobOverdue, JobPaused, JobRetrying,
     WorkAbsent, WorkFailing, WorkSilent, WorkStalled, WorkStuck,
 };
-use hustings::status::{ConditionCause, WaitCode};
+use hustings::status::{ConditionCause, RequestsCode, WaitCode};
 
 use crate::Name;
 use crate::advice::{self, Advice, Case, Command, Losses, Restart, Situation, only};
@@ -20,7 +20,7 @@ pub(super) fn remedy(state: &GroupState, kind: ConditionKind) -> Option<Advice> 
         WorkStalled | WorkSilent => Some(of_standstill(state, kind)),
         JobGaveUp | JobMissed => of_lost_runs(state),
         JobOverdue => Some(of_overdue(state)),
-        JobPaused => Some(of_pauses(state, &named_by(state, &[JobPaused]))),
+        JobPaused => Some(of_pauses(state, &paused(state))),
         _ => None,
     }
 }
@@ -48,6 +48,13 @@ fn of_failures(state: &GroupState, kind: ConditionKind) -> Option<Advice> {
     }
 
     let named = named_by(state, &[WorkFailing, JobFailing, JobRetrying]);
+
+    // The records may begin after the report that names the job.
+    let refusal = state.refusal.as_ref();
+    if named.is_empty() && refusal.is_some_and(|it| it.state == RequestsCode::CheckFailing) {
+        return Some(advice::repair_check());
+    }
+
     let mut active = named.clone();
     active.retain(|name| job(state, name).is_none_or(|job| !job.is_paused));
     if active.is_empty() && !named.is_empty() {
@@ -151,6 +158,12 @@ fn no_member_declares_a_job(state: &GroupState) -> bool {
         member.presence == Presence::Reports
             && (member.declares_no_job || member.standby == Some(Standby::Witness))
     })
+}
+
+fn paused(state: &GroupState) -> BTreeSet<&str> {
+    let mut jobs = named_by(state, &[JobPaused]);
+    jobs.extend(state.jobs.iter().filter(|(_, job)| job.is_paused).map(|(name, _)| &**name));
+    jobs
 }
 
 fn of_pauses(state: &GroupState, jobs: &BTreeSet<&str>) -> Advice {

@@ -203,7 +203,7 @@ async fn a_broken_link_between_followers_is_named_and_no_voter_is_called_spare()
     }
     sleep(45 * SECOND).await;
 
-    group.assert_degraded(&[&format!("{} to {}: ", followers[0], followers[1]), "needed 2\n"]);
+    group.assert_degraded(&[&format!("{} to {}: ", followers[0], followers[1]), "spare 0\n"]);
 }
 
 #[tokio::test(start_paused = true)]

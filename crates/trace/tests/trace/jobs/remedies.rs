@@ -21,7 +21,7 @@ async fn a_job_that_fails_only_on_the_leader_is_moved_once() {
     FAILS.store(true, Ordering::Relaxed);
     sleep(15 * SECOND).await;
     for review in group.reviews() {
-        let expected = format!("only on {leader}, try another member: `hustings transfer ");
+        let expected = format!("is on {leader} alone, move the work with `hustings transfer ");
         assert!(review.brief().contains(&expected), "{review}");
     }
 

@@ -72,7 +72,12 @@ async fn a_silent_job_is_an_incident_from_its_last_progress_to_its_next() {
     let group = Recorded::start(1, [relay]).await;
 
     sleep(35 * SECOND).await;
-    group.assert_degraded(&["DEGRADED (ticket)", "WORK SILENT", "job relay on", "hustings resign"]);
+    group.assert_degraded(&[
+        "DEGRADED (ticket)",
+        "WORK SILENT",
+        "job relay on",
+        "job pause ADDRESS relay",
+    ]);
 
     sleep(15 * SECOND).await;
     for review in group.reviews() {

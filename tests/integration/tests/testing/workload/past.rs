@@ -229,6 +229,8 @@ fn assert_explain_agrees(evidence: &Evidence, why: &Review) {
 }
 
 fn without_names_and_times(step: &str) -> String {
+    // `--all` would also repeat the losses of the past, so it is offered only without those.
+    let step = step.replace("--all`", "--due TIME`");
     let words = step.split(' ').map(|word| match word.as_bytes() {
         _ if word.starts_with("node-") => "NAME",
         [_, _, b':', b'0'..=b'9', ..] | [b'2', _, _, _, b'-', ..] => "TIME",

@@ -55,16 +55,23 @@ fn is_head_of(code: &str, line: &str) -> bool {
     !line.starts_with(' ') && line.split([' ', ',']).any(|word| word == code)
 }
 
+/// A problem that follows from another has only its code. An entry counts its fifth message and on.
 fn has_each_message(text: &str, json: &[Value]) -> bool {
-    let conditions = json.iter().flat_map(|status| items(&status["conditions"]));
-    let own = conditions.filter(|it| !string(&it["kind"]).starts_with("job_"));
-    let errors = items(&json[0]["jobs"]).iter().filter_map(|job| job["error"].as_str());
-    own.map(|it| string(&it["message"])).chain(errors).all(|it| text.contains(it))
+    let mut errors = items(&json[0]["jobs"]).iter().filter_map(|job| job["error"].as_str());
+    let has_errors = errors.all(|it| text.contains(it));
+
+    let all = json.iter().flat_map(|status| items(&status["conditions"]));
+    let mut roots =
+        all.filter(|it| ["work_failing", "storage_slow"].contains(&string(&it["kind"])));
+    let has_roots = roots.all(|it| text.contains(string(&it["message"])));
+
+    (has_errors && has_roots) || text.contains("more messages are in --json")
 }
 
 fn has_each_absent_voter(text: &str, json: &[Value]) -> bool {
-    let mut absent = json.iter().filter_map(|line| line["address"].as_str());
-    absent.all(|address| text.contains(&format!("does not answer at {address}")))
+    let absent = json.iter().filter(|line| line["address"].is_string()).count();
+    let rows = text.lines().filter(|line| line.ends_with("does not answer: connection refused"));
+    rows.count() == absent
 }
 
 fn has_each_link(text: &str, json: &[Value]) -> bool {

@@ -1,8 +1,9 @@
 //! Tests that `status` prints the one remedy that fits, for the member that it concerns.
 
-use std::time::{Duration, SystemTime};
+use std::time::SystemTime;
 
 use hustings::message::CallError;
+use hustings::status::Status;
 use serde_json::{Value, json};
 
 use super::screen::{condition, job, printed, survey};
@@ -85,7 +86,7 @@ fn runs_that_an_operator_has_skipped_are_not_repeated_with_the_others() {
                 |reason| json!({"first": "noon", "due": "noon", "count": 1, "reason": reason});
             status["conditions"] = json!([condition("job_gave_up")]);
             status["jobs"] = json!([job("report")]);
-            status["jobs"][0]["lost"] = json!([loss(reason), loss("failed")]);
+            status["jobs"][0]["lost"] = json!([loss(reason), loss("failed"), loss("failed")]);
         });
 
         assert!(all[0].contains(expected), "{all:?}");
@@ -105,23 +106,60 @@ fn a_paused_job_is_not_paused_again() {
 }
 
 #[test]
-fn a_job_is_suspected_of_killing_its_process_only_if_a_recent_run_gave_up_for_that() {
-    for (reason, minutes_ago, is_suspect) in
-        [("crashed", 1, true), ("planned_stop", 1, false), ("crashed", 60, false)]
-    {
-        let due = SystemTime::now() - Duration::from_mins(minutes_ago);
-        let due = humantime::format_rfc3339_seconds(due).to_string();
+fn a_job_is_paused_only_if_it_alone_was_in_progress_at_every_death() {
+    for (on_n1, on_n2, expected) in [
+        ("export", "export", "`hustings job pause 127.0.0.1:7301 export`"),
+        ("export backup", "export", "`hustings job pause 127.0.0.1:7301 export`"),
+        ("export backup", "export backup", "In progress then: backup and export."),
+        ("export", "backup", "roll it back."),
+        ("", "", "roll it back."),
+    ] {
         let all = remedies(|status| {
+            let in_progress = if status["node"] == "n1" { on_n1 } else { on_n2 };
             status["conditions"] = json!([condition("work_failing")]);
-            status["jobs"] = json!([job("report"), job("tick")]);
-            status["jobs"][0]["gave_up"] = json!(due);
-            status["jobs"][0]["lost"] =
-                json!([{"first": due, "due": due, "count": 1, "reason": reason}]);
+            status["conditions"][0]["cause"] = "died".into();
+            status["conditions"][0]["in_progress"] = in_progress.split_whitespace().collect();
+            status["jobs"] = json!([job("backup"), job("export"), job("report")]);
         });
 
-        let pause = "If a job kills it, `hustings job pause 127.0.0.1:7301 report`";
-        assert_eq!(all[0].contains(pause), is_suspect, "{all:?}");
+        assert!(all.len() == 1 && all[0].contains(expected), "{all:?}");
+        assert_eq!(all[0].contains("job pause"), expected.contains("job pause"), "{all:?}");
     }
+}
+
+#[test]
+fn a_blocked_client_does_not_blame_the_job_that_timed_out() {
+    let all = remedies(|status| {
+        status["conditions"] = json!(["work_failing", "job_failing"].map(condition));
+        status["conditions"][0]["cause"] = "blocked".into();
+        status["conditions"][0]["in_progress"] = json!(["export", "report"]);
+        status["jobs"] = json!([job("export"), job("report")]);
+    });
+
+    assert!(all.len() == 1 && all[0].ends_with("In progress then: export and report."), "{all:?}");
+    assert!(!all[0].contains("`hustings"), "{all:?}");
+}
+
+#[test]
+fn new_nodes_beside_a_cluster_are_not_told_to_found_another() {
+    let mut survey =
+        survey(|status| (status["role"], status["leader"]) = ("follower".into(), Value::Null));
+    let group = survey.groups.get_mut("demo/main").expect("the group");
+    let (_, n3) = group.statuses.pop_last().expect("n3");
+    group.unreachable.insert(n3.node.clone(), ("127.0.0.1:7303".to_owned(), CallError::Refused));
+
+    let mut newcomer = serde_json::to_value(n3).expect("JSON");
+    newcomer["node"] = "new1".into();
+    newcomer["term"] = 0.into();
+    newcomer["members"] = json!([]);
+    newcomer["conditions"] = json!([condition("waits_for_members")]);
+    newcomer["conditions"][0]["peers"] = json!(["new2", "new3"]);
+    let newcomer: Status = serde_json::from_value(newcomer).expect("a status");
+    group.statuses.insert(newcomer.node.clone(), newcomer);
+
+    let text = printed(&survey);
+    assert!(text.contains("Do: Start no more new members"), "{text}");
+    assert_eq!(text.matches("Do: ").count(), 1, "{text}");
 }
 
 #[test]
@@ -141,24 +179,15 @@ fn a_crash_of_one_job_does_not_hide_the_error_of_another() {
 
 #[test]
 fn a_rollback_is_advised_until_the_failed_job_has_succeeded() {
-    // In the last case the process dies for another reason, while its job succeeds.
-    for (message, succeeded_ago_ms, is_over) in [
-        ("job report: no table", 1_000, true),
-        ("job report: no table", 9_000, false),
-        ("signal 9", 1_000, false),
-    ] {
+    for (cause, is_over) in [(Some("recovered"), true), (Some("died"), false), (None, false)] {
         let all = remedies(|status| {
-            let failure = json!({"kind": "error", "message": message, "term": 1, "ago_ms": 5_000});
-            let own = json!({"succeeded_ago_ms": succeeded_ago_ms, "error": "no table"});
-            status["work"] = json!({
-                "state": "waiting", "failures": 3, "last_failure": failure, "jobs": {"report": own},
-            });
             status["conditions"] = json!([condition("work_failing")]);
+            status["conditions"][0]["cause"] = cause.into();
             status["jobs"] = json!([job("report")]);
         });
 
         assert_eq!(all[0].starts_with("Wait: "), is_over, "{all:?}");
-        assert_eq!(all[0].contains("roll it back"), !is_over, "{all:?}");
+        assert_eq!(all[0].contains("roll"), !is_over, "{all:?}");
     }
 }
 

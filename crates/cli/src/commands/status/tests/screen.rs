@@ -15,7 +15,7 @@ use crate::commands::watch::ChangeLog;
 
 const DUE: &str = "2020-01-04T16:54:42Z";
 const ELECTION: &str = "election T2: leader n3 of T1 silent for 2483.258ms, connection closed; n1 asked; \
-    n3 unreachable (connection refused), n2 granted; won 2 of 3 in 9.198ms (connection closed; leaderless 2492.456ms)";
+    n3 unreachable (connection refused), n2 granted; won 2 of 3 in 9.198ms (leaderless 2492.456ms)";
 const NO_TRACES: &str = "telemetry is off: set OTEL_EXPORTER_OTLP_ENDPOINT for `hustings run`, \
     or enable it in the program that embeds the member";
 
@@ -113,7 +113,7 @@ fn a_members_own_error_is_kept_beside_that_of_the_job() {
     let text = printed(&survey(|status| {
         fail_everywhere(status);
         if status["node"] == "n2" {
-            status["work"]["last_failure"]["message"] = "disk full".into();
+            status["work"]["jobs"] = json!({"report": {"failed_ago_ms": 1, "error": "disk full"}});
             status["conditions"][0]["message"] = "last failure: disk full".into();
         }
     }));

@@ -61,8 +61,12 @@ impl<'h> Contact<'h> {
             };
         }
 
-        // Without a sign of contact, the records may only end before the leader misses the voter.
-        let is_unconfirmed = self.era.is_some() && is_voter && !self.in_contact.contains(node);
+        let is_unconfirmed = match self.era {
+            // The records may only end before the leader misses the voter.
+            Some(_) => is_voter && !self.in_contact.contains(node),
+            // Records of the work, or summaries of omitted ones, do not show that the member knows no leader.
+            None => self.recent.iter().all(|it| it.node() != node || hides_role(it)),
+        };
         match has_records {
             true if !is_unconfirmed => Presence::Reports,
             false if self.in_contact.contains(node) => Presence::Heard,
@@ -156,6 +160,11 @@ fn miss_of(event: &Event, node: &Name) -> Option<Problem> {
         }
     });
     found
+}
+
+fn hides_role(event: &Event) -> bool {
+    use Fact::{CollectiveState, StepLost, Thinned};
+    matches!(event.record.fact, CollectiveState { .. } | StepLost { .. } | Thinned { .. })
 }
 
 fn in_contact<'h>(era: &Era, recent: &'h [Event]) -> BTreeSet<&'h Name> {

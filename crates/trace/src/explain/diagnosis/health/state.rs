@@ -31,7 +31,7 @@ pub(super) fn of(
     let nodes = BTreeSet::from_iter(voters.iter().chain(others));
     let members = nodes.into_iter().map(|it| (it.clone(), member(contact, reported, it)));
 
-    let mut reports = Vec::from_iter(reported.iter().map(|it| report(history, it)));
+    let mut reports = Vec::from_iter(reported.iter().map(|it| report(history, jobs, it)));
     reports.sort_by(|one, other| one.node.cmp(&other.node));
 
     let lacks_conditions =
@@ -128,7 +128,7 @@ fn is_barred(contact: &Contact<'_>, node: &Name) -> bool {
     troubles.is_some_and(|troubles| troubles.cannot_vote.contains(node))
 }
 
-fn report(history: &History, condition: &Reported) -> Report {
+fn report(history: &History, jobs: &JobProblems, condition: &Reported) -> Report {
     let kind = Code::<ConditionKind>::from(&*condition.code);
     let words = kind.known().map_or(&*condition.code, |kind| kind.words());
 
@@ -154,10 +154,20 @@ fn report(history: &History, condition: &Reported) -> Report {
     // A record without the cause still has the failure itself.
     if condition.is(ConditionKind::WorkFailing) && report.cause.is_none() && report.jobs.is_empty()
     {
-        let last = history.gaps.last().and_then(|gap| gap.failures.last());
-        report.cause = last.is_some_and(|(_, run)| run.has_died).then_some(ConditionCause::Died);
+        report.cause = evident_cause(history, jobs);
     }
     report
+}
+
+fn evident_cause(history: &History, jobs: &JobProblems) -> Option<ConditionCause> {
+    let (_, run) = history.gaps.last()?.failures.last()?;
+    if run.has_died {
+        return Some(ConditionCause::Died);
+    }
+
+    let mut failures = jobs.failures.values().peekable();
+    let have_recovered = failures.peek().is_some() && failures.all(|it| it.cleared.is_some());
+    have_recovered.then_some(ConditionCause::Recovered)
 }
 
 /// `term` is that of the present leader.

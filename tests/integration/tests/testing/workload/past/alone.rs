@@ -50,7 +50,7 @@ async fn a_stop_and_a_start_are_no_fault() {
     assert_eq!(why.explanation.as_ref().unwrap().cause.cause, Cause::Planned, "{why}");
     let json = why.to_json();
     let [step] = &json["steps"].as_array().unwrap()[..] else { panic!("{why}") };
-    assert!(step.as_str().unwrap().starts_with("repeat the last lost run"), "{why}");
+    assert!(step.as_str().unwrap().starts_with("repeat the lost run"), "{why}");
     assert!(step.as_str().unwrap().ends_with("only with the setting `listen`."), "{why}");
 
     stage.cluster.stop(&member).await.unwrap();

@@ -93,7 +93,7 @@ async fn a_missing_voter_comes_before_newer_faults_for_15_minutes() {
     stage.wait(MINUTE).await;
     let why = newest(&stage);
     assert_explains(&why, Cause::WorkFailed, failed);
-    assert!(why.brief().contains(&format!("bring {} back", followers[0])), "{}", why.brief());
+    assert!(why.brief().contains(&format!("Do: start {}, ", followers[0])), "{}", why.brief());
 }
 
 #[tokio::test(start_paused = true)]
