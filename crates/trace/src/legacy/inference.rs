@@ -1,5 +1,7 @@
 //! Infers from other evidence what an old release did not record.
 
+use std::time::Duration;
+
 use crate::{Fact, Name, Progress, Record, Who};
 use hustings::internal::conditions::ConditionKind;
 use hustings::status::JobReason;
@@ -52,6 +54,12 @@ pub(crate) fn handover_reason<R>(
 /// back before its member sees it lapse, which release 0.1.1 records as a request without a target.
 pub(crate) fn may_hide_lapse(reason: &str, has_transfer: bool) -> bool {
     reason == REQUEST && !has_transfer
+}
+
+/// Whether every transfer was planned, given the `interval` between the members' signs of life.
+/// Releases without signs of life resigned after a failure, where later ones transfer.
+pub(crate) fn transfers_only_as_planned(interval: Option<Duration>) -> bool {
+    interval.is_none()
 }
 
 /// Whether `release` records a lost lease as a handover on request.

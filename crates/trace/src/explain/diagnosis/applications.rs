@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::explain::timeline::{History, Moment};
+use crate::explain::timeline::{Event, History, Moment};
 use crate::legacy::{self, CommandStatus};
 use crate::{Fact, Name};
 use hustings::internal::conditions::ConditionKind::{self, CommandFailing, WorkAbsent};
@@ -24,10 +24,22 @@ pub(crate) struct Application {
     pub(crate) last_exit: Option<Box<str>>,
 }
 
+/// One exit of a standby command.
+struct CommandExit {
+    status: Box<str>,
+    /// The restarts so far, if the record counts them.
+    restarts: Option<u64>,
+}
+
 impl DownApplications {
     pub(crate) fn at(history: &History, at: Moment) -> DownApplications {
-        let down = |node: &Name| Some((node.clone(), Application::if_down(history, node, at)?));
-        DownApplications(history.members.nodes().filter_map(down).collect())
+        let mut down = BTreeMap::new();
+        for node in history.members.nodes() {
+            if let Some(application) = Application::if_down(history, node, at) {
+                down.insert(node.clone(), application);
+            }
+        }
+        DownApplications(down)
     }
 
     pub(crate) fn nodes(&self) -> Vec<Name> {
@@ -44,14 +56,9 @@ impl Application {
         }
 
         let recent = history.during(at.before(LOOKBACK).max(process.first), at).iter().rev();
-        let exit = recent.filter(|event| event.node() == node).find_map(|event| {
-            match (&event.record.fact, CommandStatus::of(&event.record)) {
-                (Fact::CommandExited { exit }, _) => Some((0, exit.clone())),
-                (_, Some(CommandStatus::Restarted { count, exit })) => Some((count, exit)),
-                _ => None,
-            }
-        });
-        let (restarts, last_exit) = exit.unzip(); // `restarts` is 0 if the record has no count.
+        let exit = recent.filter(|event| event.node() == node).find_map(CommandExit::of);
+        let restarts = exit.as_ref().and_then(|exit| exit.restarts);
+        let last_exit = exit.map(|exit| exit.status);
 
         for fault in [CommandFailing, WorkAbsent] {
             if history.reports(fault, at, at).any(|it| it.node == *node) {
@@ -60,9 +67,25 @@ impl Application {
         }
 
         // A drained member or a witness is idle on purpose.
-        let since = members.idle_since(node, at).filter(|_| members.standby(node, at).is_none())?;
+        if members.standby(node, at).is_some() {
+            return None;
+        }
+
+        let since = members.idle_since(node, at)?;
         let is_absent = at.since(since) >= ABSENT_AFTER && members.had_application(node, since);
         let fault = legacy::application_fault(restarts, is_absent)?;
         Some(Application { fault, last_exit })
+    }
+}
+
+impl CommandExit {
+    fn of(event: &Event) -> Option<CommandExit> {
+        if let Fact::CommandExited { exit } = &event.record.fact {
+            return Some(CommandExit { status: exit.clone(), restarts: None });
+        }
+        let CommandStatus::Restarted { count, exit } = CommandStatus::of(&event.record)? else {
+            return None;
+        };
+        Some(CommandExit { status: exit, restarts: Some(count) })
     }
 }

@@ -1,5 +1,10 @@
 //! The causes of incidents.
 
+/// The number of crashes that make a restart loop, of stalls that make CPU starvation, and of cuts
+/// that make a flapping link.
+pub(super) const REPEATED: usize = 3;
+
+/// The possible causes of a handover whose reason is not recorded.
 pub(crate) const HANDOVER_CAUSES: [Cause; 5] =
     [Cause::Planned, Cause::WorkFailed, Cause::WorkStalled, Cause::SlowDisk, Cause::FailedDisk];
 
@@ -72,6 +77,11 @@ impl Cause {
     /// Whether a report's text names it. The others say nothing that its tables do not.
     pub(crate) fn is_finding(self) -> bool {
         !matches!(self, Cause::Planned | Cause::ColdStart | Cause::Unknown)
+    }
+
+    /// Whether it is a cut of any kind: full, one-way or flapping.
+    pub(super) fn is_cut(self) -> bool {
+        matches!(self, Cause::Cut | Cause::OneWayCut | Cause::FlappingLink)
     }
 
     /// Returns the stable machine-readable name.

@@ -1,17 +1,17 @@
 //! Finds the faults of an incident: the one that opened it, an obstacle that prolonged it, and the
 //! others. `verdict.rs` chooses the cause among them. An *era* is one leadership.
 
+mod obstacle;
+
 use std::time::Duration;
 
 use super::cause::{Cause, HANDOVER_CAUSES};
 use super::context::IncidentContext;
-use super::fault::{Check, Fault, Remedy, owned};
+use super::fault::{Check, Fault, Remedy, owned, take};
 use super::quorum::no_quorum;
 use super::sign::Sign;
-use crate::explain::timeline::{
-    ESTABLISHMENT, ElectionOutcome, Event, Moment, Problem, Reason, Trigger, VOTES_ON_DISK, phases,
-};
-use crate::{Fact, Name, OrderBy};
+use crate::explain::timeline::{Event, Moment, Reason, Trigger};
+use crate::{Fact, Name, OrderBy, legacy};
 
 #[derive(Debug)]
 pub(crate) struct Findings {
@@ -25,21 +25,35 @@ impl IncidentContext<'_> {
         let mut found = self.faults();
         let no_quorum = if self.is_prompt_start() { None } else { no_quorum(self) };
 
-        // Look for the first fault at the incident's member, or else at the leader `before` it.
-        let subject = self.incident.member().or(self.before.map(|era| &era.leader));
-        let own = subject
-            .and_then(|node| take(&mut found, |it| it.members.contains(node) && !self.is_late(it)));
-        // A leader that had no fault of its own lost its followers.
-        let first = own
-            .or_else(|| self.requested_election())
-            .or_else(|| subject.and_then(|_| take(&mut found, |it| !self.is_late(it))));
-        let first = first.or_else(|| self.cold_start());
-
+        let first = self.take_first_fault(&mut found);
         let mut obstacle = self.obstacle(&mut found, first.as_ref(), no_quorum);
-        let opening = first.or_else(|| obstacle.take()).or_else(|| take(&mut found, |_| true));
-        let opening = opening.unwrap_or_else(|| self.unexplained());
-        let opening = if obstacle.is_none() { self.with_early_restart(opening) } else { opening };
+
+        // Without a first fault, the obstacle or any other fault opens the incident.
+        let mut opening = first
+            .or_else(|| obstacle.take())
+            .or_else(|| take(&mut found, |_| true))
+            .unwrap_or_else(|| self.unexplained());
+
+        if obstacle.is_none()
+            && opening.cause == Cause::Planned
+            && let Some(sign) = self.early_stop()
+        {
+            opening = opening.and(sign).with_remedy(Remedy::WaitUntilReady);
+        }
         Findings { opening, obstacle, others: found }
+    }
+
+    /// Returns the fault that began the incident, and removes it from `found`.
+    fn take_first_fault(&self, found: &mut Vec<Fault>) -> Option<Fault> {
+        // Look at the incident's member, or else at the leader before it.
+        let subject = self.incident.member().or(self.before.map(|era| &era.leader));
+        let Some(subject) = subject else { return self.cold_start() };
+
+        take(found, |it| it.members.contains(subject) && !self.is_late(it))
+            .or_else(|| self.requested_election())
+            // A leader that had no fault of its own lost its followers.
+            .or_else(|| take(found, |it| !self.is_late(it)))
+            .or_else(|| self.cold_start())
     }
 
     /// Whether the fault came after the leader was lost, as an operator's restart does.
@@ -55,23 +69,22 @@ impl IncidentContext<'_> {
         }
     }
 
-    /// Adds to a long planned outage that a member stopped while another could not vote yet.
-    fn with_early_restart(&self, finding: Fault) -> Fault {
+    /// Finds a member that stopped in a long outage while another could not vote yet.
+    fn early_stop(&self) -> Option<Sign> {
         let from = self.incident.from;
         let is_long = self.after.is_some() && self.until.since(from) > self.timeout / 2;
-        if finding.cause != Cause::Planned || !self.is_change() || !is_long {
-            return finding;
+        if !self.is_change() || !is_long {
+            return None;
         }
+
         let during = from..self.until;
         let mut stops =
             self.history.processes().filter(|it| it.is_stopped && during.contains(&it.last));
-        let early = stops.find_map(|stop| {
+        stops.find_map(|stop| {
             let mut others = self.voters().iter().filter(|node| **node != stop.node);
             let unready = others.find(|node| self.has_just_restarted(node, stop.last))?;
             Some(Sign::StoppedEarly { node: stop.node.clone(), unready: unready.clone() })
-        });
-        let Some(sign) = early else { return finding };
-        finding.and(sign).with_remedy(Remedy::WaitUntilReady)
+        })
     }
 
     /// Whether `node` restarted within an election timeout before `at`, and did not stop then too.
@@ -89,57 +102,52 @@ impl IncidentContext<'_> {
         let misconfigured =
             found.first().map(|finding| finding.members.clone()).unwrap_or_default();
 
-        // Faults with one cause are joined. A misconfiguration explains its members' silence.
-        for finding in self.voters().iter().flat_map(|node| self.member_faults(node)) {
-            match found
-                .iter_mut()
-                .find(|it| it.cause == finding.cause && self.is_late(it) == self.is_late(&finding))
+        for fault in self.voters().iter().flat_map(|node| self.member_faults(node)) {
+            // A misconfiguration explains its members' silence.
+            if fault.cause == Cause::Unknown && misconfigured.contains(&fault.members[0]) {
+                continue;
+            }
+
+            // Join faults with one cause, unless only one of them came after the leader's loss.
+            let is_late = self.is_late(&fault);
+            match found.iter_mut().find(|it| it.cause == fault.cause && self.is_late(it) == is_late)
             {
-                _ if finding.cause == Cause::Unknown
-                    && misconfigured.contains(&finding.members[0]) => {}
-                Some(known) => known.join(finding),
-                None => found.push(finding),
+                Some(known) => known.join(fault),
+                None => found.push(fault),
             }
         }
 
-        // These faults make calls fail although the process runs.
-        let hinders = |finding: &&Fault| {
-            use Cause::{CertificateExpired, FailedDisk, Misconfigured, SlowDisk, StarvedCpu};
-            let cause = finding.cause;
-            matches!(cause, Misconfigured | CertificateExpired | SlowDisk | FailedDisk | StarvedCpu)
-        };
-        let slow = self.slow_writes();
-        let faulty: Vec<&Name> =
-            found.iter().filter(hinders).flat_map(|f| &f.members).chain(slow.into_keys()).collect();
+        found.extend(self.network_fault(&found));
+        found.order_by_key(|fault| (fault.cause == Cause::Unknown, fault.at));
+        found
+    }
 
+    /// Returns a fault of the network that the faults in `found` do not explain.
+    fn network_fault(&self, found: &[Fault]) -> Option<Fault> {
         // Stalls lengthen round trips too, which then say nothing about the network.
         let is_stalling =
-            found.iter().any(|f| matches!(f.cause, Cause::Paused | Cause::StarvedCpu));
-        let network = if is_stalling { None } else { self.slow_network() };
-        found.extend(network.or_else(|| self.cut(&faulty)));
+            found.iter().any(|it| matches!(it.cause, Cause::Paused | Cause::StarvedCpu));
+        if !is_stalling && let Some(slow) = self.slow_network() {
+            return Some(slow);
+        }
 
-        found.order_by_key(|finding| (finding.cause == Cause::Unknown, finding.at));
-        found
+        let hindering = found.iter().filter(|it| hinders_calls(it));
+        let mut faulty: Vec<&Name> = hindering.flat_map(|it| &it.members).collect();
+        faulty.extend(self.slow_writes().into_keys());
+        self.cut(&faulty)
     }
 
     /// Explains an election that a transfer or a manual campaign started.
     fn requested_election(&self) -> Option<Fault> {
-        let candidate = self.events.iter().find_map(|event| match &event.record.fact {
-            Fact::ElectionStarted { trigger, .. }
-                if matches!(Trigger::of(trigger), Trigger::Transfer | Trigger::Manual) =>
-            {
-                Some(event.node())
-            }
-            _ => None,
-        })?;
+        let candidate = self.events.iter().find(|event| is_requested_campaign(event))?.node();
+
         // A lone member campaigns in this way after its lease has lapsed.
         let before = self.before.filter(|era| era.lapsed.is_none())?;
         let leader = &before.leader;
 
         // Without the leader's own record of its end, the transfer may also be due to failed work.
-        // That does not hold for releases without signs of life: they resigned after a failure, so
-        // their transfers were planned.
-        if before.end.is_none() && self.members.interval().is_some() && self.has_resigned() {
+        let is_planned = legacy::transfers_only_as_planned(self.members.interval());
+        if before.end.is_none() && !is_planned && self.has_resigned() {
             let sign = Sign::UnrecordedHandover { leader: leader.clone(), to: candidate.clone() };
             let finding = self.finding(Cause::Unknown, &[leader], sign);
             return Some(finding.one_of(&HANDOVER_CAUSES, Check::JournalOrLog));
@@ -149,21 +157,28 @@ impl IncidentContext<'_> {
 
     /// Returns a finding if this is the first election after the members started.
     fn cold_start(&self) -> Option<Fault> {
-        let has_started = |node: &&Name| {
-            let first = self.members.processes(node).first();
-            first.is_some_and(|process| process.has_start && process.first <= self.until)
-        };
-        let started: Vec<&Name> = self.voters().iter().filter(has_started).collect();
-        // A member that ran before the evidence begins has seen an earlier leader go.
-        let ran_before =
-            || self.history.processes().any(|it| !it.has_start && it.first <= self.until);
-        let is_first = self.incident.is_start(self.history)
-            && self.after.is_some_and(|era| {
-                era.term == 1
-                    || (!ran_before() && self.members.blocks_quorum(started.len(), self.from))
-            });
-        let sign = Sign::FirstStart(owned(&started));
-        (is_first && !started.is_empty()).then(|| self.finding(Cause::ColdStart, &[], sign))
+        let era = self.after?;
+        let started: Vec<&Name> = self.voters().iter().filter(|it| self.has_started(it)).collect();
+        if started.is_empty() || !self.incident.is_start(self.history) {
+            return None;
+        }
+
+        // In a later term, no quorum may have run before these members started. A member that ran
+        // before the evidence begins has seen an earlier leader go.
+        if era.term != 1 {
+            let mut processes = self.history.processes();
+            let ran_before = processes.any(|it| !it.has_start && it.first <= self.until);
+            if ran_before || !self.members.blocks_quorum(started.len(), self.from) {
+                return None;
+            }
+        }
+        Some(self.finding(Cause::ColdStart, &[], Sign::FirstStart(owned(&started))))
+    }
+
+    /// Whether the records of `node` begin with a start, by the end of the incident.
+    fn has_started(&self, node: &Name) -> bool {
+        let first = self.members.processes(node).first();
+        first.is_some_and(|process| process.has_start && process.first <= self.until)
     }
 
     /// Whether this is a cold start that soon had a leader. Members never start at the same moment,
@@ -182,13 +197,17 @@ impl IncidentContext<'_> {
             return self.finding(Cause::Unknown, &[node], sign).one_of(&candidates, check);
         }
 
-        if let Some(era) = self.before.filter(|_| self.incident.is_runoff(self.history)) {
+        if let Some(era) = self.before
+            && self.incident.is_runoff(self.history)
+        {
             let sign = Sign::Deposed(era.leader.clone());
             return self.finding(Cause::SplitVote, &[], sign);
         }
 
-        if let Some(era) = self.before.filter(|_| self.has_resigned()) {
-            if era.revoked.as_ref().is_some_and(|(_, cause)| *cause == Reason::StorageStalled) {
+        if let Some(era) = self.before
+            && self.has_resigned()
+        {
+            if matches!(era.revoked, Some((_, Reason::StorageStalled))) {
                 let sign = Sign::ResignedForDisk(era.leader.clone());
                 return self
                     .finding(Cause::Unknown, &[&era.leader], sign)
@@ -204,128 +223,15 @@ impl IncidentContext<'_> {
         self.finding(Cause::Unknown, &[], Sign::NoElectionRecorded)
             .one_of(&[&HANDOVER_CAUSES[..], &others].concat(), Check::EarlierJournals)
     }
-
-    /// Returns the fault that prolonged the outage, if it accounts for most of the time.
-    fn obstacle(
-        &self,
-        found: &mut Vec<Fault>,
-        first: Option<&Fault>,
-        no_quorum: Option<Fault>,
-    ) -> Option<Fault> {
-        if !self.is_change() {
-            return None;
-        }
-
-        // No election can succeed while the disks that a quorum needs cannot be admitted.
-        if self.alarms().any(|(_, alarm, _)| alarm == Problem::DiskAdmissionImpossible) {
-            let is_lost = |finding: &Fault| finding.cause == Cause::LostDisk;
-            return take(found, is_lost)
-                .or_else(|| no_quorum.filter(|_| !first.is_some_and(is_lost)));
-        }
-
-        // The outage is prolonged if it is not over, or if half of it passed between noticing the
-        // loss and the winning campaign.
-        let (failures, outage) = (self.failures(), self.until.since(self.incident.from));
-        let failed: u64 = failures.values().sum();
-        let (began, lost) = self.time_lost();
-        let is_prolonged = self.incident.until.is_none()
-            || (lost * 2 >= outage && (failed > 0 || lost >= self.timeout));
-        let is_setup =
-            |f: &Fault| matches!(f.cause, Cause::Misconfigured | Cause::CertificateExpired);
-        let misconfigured = if is_prolonged { take(found, is_setup) } else { None };
-        if let Some(finding) = misconfigured.or(no_quorum) {
-            return Some(finding);
-        }
-
-        // A slow disk is next. The writes of a stalled process are slow whatever its disk does.
-        let count = |outcomes: [ElectionOutcome; 2]| -> u64 {
-            outcomes.iter().filter_map(|o| failures.get(o)).sum()
-        };
-        let late = count([ElectionOutcome::VotesLate, ElectionOutcome::NotEstablished]);
-        let mut slow = self.slow_writes();
-        slow.retain(|node, _| self.members.stalls(node, self.from, self.until).is_empty());
-        // No election follows the last member's shutdown.
-        if failed == 0 && self.incident.until.is_none() && self.history.is_stopped() {
-            slow.clear();
-        }
-        // Blame the slowest write if it took half of an outage without failed elections, if the
-        // winner waited for it, or if elections failed on late votes or an uncommitted no-op.
-        if let Some((node, took)) = slow.into_iter().max_by_key(|(_, took)| *took)
-            && first.is_none_or(|first| first.cause != Cause::SlowDisk)
-            && ((failed == 0 && took * 2 >= outage)
-                || self.has_waited_for_writes(took, outage)
-                || (is_prolonged && late > 0))
-        {
-            let sign = Sign::ElectionWaitedForDisk { node: node.clone(), took };
-            let finding = Fault::new(Cause::SlowDisk, &[node], began, sign);
-            return take(found, |f| f.cause == Cause::SlowDisk).or(Some(finding));
-        }
-
-        // Then comes any other fault that can block an election, or else split votes.
-        let split = count([ElectionOutcome::SplitVote, ElectionOutcome::Lost]);
-        let sign = Sign::SplitVotes { split, failed };
-        // One `Lost` is no split vote, since a lone candidate also loses while voters hear their
-        // leader. A brief split is normal after a routine fault: a start or a planned change.
-        let is_routine = first.is_some_and(Fault::is_routine);
-        let is_split = !(is_routine && lost < 2 * self.timeout)
-            && (split > 1 || failures.contains_key(&ElectionOutcome::SplitVote))
-            && split * 2 >= failed
-            && first.is_none_or(|first| first.cause != Cause::ShortTimeouts);
-        let blocks =
-            |f: &Fault| !matches!(f.cause, Cause::Planned | Cause::Crash | Cause::RestartLoop);
-        if is_prolonged && first.is_none_or(|first| first.cause != Cause::FailedDisk) {
-            return take(found, blocks)
-                .or(is_split.then(|| Fault::new(Cause::SplitVote, &[], began, sign)))
-                .or_else(|| self.hidden_obstacle(began, Sign::ElectionsFailed(lost)));
-        }
-
-        // On a slow disk no election fails, but the one that is won takes long.
-        let won_in = self.after?.established?.since(began.after(lost));
-        if won_in < self.timeout || won_in * 2 < outage {
-            return None;
-        }
-        self.hidden_obstacle(began, Sign::SlowElection(won_in))
-    }
-
-    /// Reports an unknown cause for a prolonged election, if a participating voter has no records.
-    fn hidden_obstacle(&self, began: Moment, sign: Sign) -> Option<Fault> {
-        let silent = self.history.silent();
-        self.after.filter(|_| !self.is_prompt_start())?;
-        // A voter that refuses connections was down, and took no part.
-        silent.iter().find(|node| !self.is_refusing(node))?;
-        let candidates = [Cause::SlowDisk, Cause::Paused, Cause::Cut, Cause::SplitVote];
-        let check = Check::JournalsOf(silent);
-        Some(Fault::new(Cause::Unknown, &[], began, sign).one_of(&candidates, check))
-    }
-
-    /// Returns when the leader's loss was noticed, and the time from then to the winning campaign.
-    fn time_lost(&self) -> (Moment, Duration) {
-        let events = self.history.during(self.from, self.until);
-        let campaigns = |event: &&Event| matches!(event.record.fact, Fact::ElectionStarted { .. });
-        // Where the journal of a candidate is missing, its voters show that it campaigned.
-        let notices = |event: &&Event| {
-            campaigns(event)
-                || matches!(&event.record.fact, Fact::LeaderLost { leader, .. } if leader != event.node())
-        };
-        let began = events.iter().find(notices).map_or(self.until, |event| event.at);
-        let wins = |event: &&Event| self.after.is_some_and(|era| era.leader == *event.node());
-        let won = events.iter().filter(campaigns).rfind(wins);
-        (began, won.map_or(self.until, |event| event.at).since(began))
-    }
-
-    /// Whether the winner's votes and no-op took half of the incident, and writes of this length
-    /// account for that. Each of the two may queue behind another write.
-    fn has_waited_for_writes(&self, write: Duration, outage: Duration) -> bool {
-        let waited: Duration = phases(self.history, self.incident)
-            .into_iter()
-            .filter(|(phase, _)| [VOTES_ON_DISK, ESTABLISHMENT].contains(phase))
-            .map(|(_, took)| took)
-            .sum();
-        waited * 2 >= outage && write * 4 >= waited
-    }
 }
 
-/// Removes and returns the first fault that matches.
-fn take(found: &mut Vec<Fault>, is_wanted: impl FnMut(&Fault) -> bool) -> Option<Fault> {
-    found.iter().position(is_wanted).map(|at| found.remove(at))
+/// Whether this fault makes calls fail although the process runs.
+fn hinders_calls(fault: &Fault) -> bool {
+    use Cause::{CertificateExpired, FailedDisk, Misconfigured, SlowDisk, StarvedCpu};
+    matches!(fault.cause, Misconfigured | CertificateExpired | SlowDisk | FailedDisk | StarvedCpu)
+}
+
+fn is_requested_campaign(event: &Event) -> bool {
+    let Fact::ElectionStarted { trigger, .. } = &event.record.fact else { return false };
+    matches!(Trigger::of(trigger), Trigger::Transfer | Trigger::Manual)
 }

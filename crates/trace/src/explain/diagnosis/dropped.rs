@@ -33,9 +33,17 @@ impl DroppedWork {
         let ended = era.work_ended.unwrap_or(at);
         let gap = history.gaps_during(ended.min(at), ended.after(CLOCK_ERROR)).first();
         let gap = gap.filter(|gap| gap.after == Some(Work::Running)).cloned();
-        let (node, term) = (era.leader.clone(), era.term);
+
         let has_stalled = era.runs.all.last().is_some_and(|run| run.end == End::Stalled);
-        Some(DroppedWork { node, term, at, cause, drain_limit, has_stalled, gap })
+        Some(DroppedWork {
+            node: era.leader.clone(),
+            term: era.term,
+            at,
+            cause,
+            drain_limit,
+            has_stalled,
+            gap,
+        })
     }
 
     pub(crate) fn has_lost_lease(&self) -> bool {

@@ -72,21 +72,18 @@ pub(crate) fn episodes(history: &History) -> Vec<Episode<'_>> {
 /// Returns an episode for each series of losses that is part of no other episode.
 fn of_lost_runs<'h>(history: &History, others: &[Episode<'_>]) -> Vec<Episode<'h>> {
     let index = index_of(others);
-    let is_included = |lost: &LostRuns| {
-        let near = index.meeting(lost.at.before(PASSING), lost.at.after(PASSING));
-        near.into_iter().any(|at| others[at].includes(lost))
-    };
-    let separate = history.lost.iter().filter(|lost| !lost.is_intended() && !is_included(lost));
-    let mut lost = Vec::from_iter(separate.cloned());
+    let mut lost = Vec::new();
+    for runs in history.lost.iter().filter(|runs| !runs.is_intended()) {
+        let near = index.meeting(runs.at.before(PASSING), runs.at.after(PASSING));
+        if !near.into_iter().any(|at| others[at].includes(runs)) {
+            lost.push(runs.clone());
+        }
+    }
     lost.order_by_key(|it| (it.job.clone(), it.reason.clone(), it.at));
 
     let series =
         lost.chunk_by(|one, next| one.is_like(next) && next.at.since(one.at) <= STREAK_WITHIN);
-    let episode = |series: &[LostRuns]| {
-        let fault = Fault::new(Cause::JobLost, &[], series[0].at, Sign::RunsLost(series.to_vec()));
-        Episode::of_record(fault, series[series.len() - 1].at, true)
-    };
-    series.map(episode).collect()
+    series.map(Episode::of_losses).collect()
 }
 
 /// Returns an episode for each report that a member cannot work, unless a fault is known by then.
@@ -99,10 +96,11 @@ fn of_absent_work<'h>(history: &History, others: &[Episode<'_>]) -> Vec<Episode<
     let mut found = Vec::<Episode<'h>>::new();
     for down in reports {
         let until = down.until.unwrap_or(history.span().1);
-        let is_known =
-            |it: &Episode<'_>| it.severity >= Severity::Fault && down.overlaps(it.from, it.until);
-        let mut near = index.meeting(down.from, until).into_iter();
-        if !near.any(|at| is_known(&others[at])) && !found.last().is_some_and(is_known) {
+        let near = index.meeting(down.from, until).into_iter().map(|at| &others[at]);
+        let is_known = near
+            .chain(found.last())
+            .any(|it| it.severity >= Severity::Fault && down.overlaps(it.from, it.until));
+        if !is_known {
             let sign = Sign::Condition(down.clone(), until);
             let fault = Fault::new(Cause::NoWorker, &[&down.node], down.from, sign);
             found.push(Episode::of_record(fault, until, down.until.is_some()));
@@ -154,21 +152,34 @@ impl<'h> Episode<'h> {
         }
     }
 
-    fn of_record(fault: Fault, until: Moment, is_over: bool) -> Episode<'h> {
-        let (from, severity) = (fault.at, Severity::Fault);
-        Episode { from, until, is_over, severity, recorded: Some(fault), ..Episode::default() }
+    /// `series` is not empty, and in time order.
+    fn of_losses(series: &[LostRuns]) -> Episode<'h> {
+        let fault = Fault::new(Cause::JobLost, &[], series[0].at, Sign::RunsLost(series.to_vec()));
+        Episode::of_record(fault, series[series.len() - 1].at, true)
     }
 
-    /// Whether runs that were lost near this episode are due to it. A member's fault can only delay them.
+    fn of_record(fault: Fault, until: Moment, is_over: bool) -> Episode<'h> {
+        Episode {
+            from: fault.at,
+            until,
+            is_over,
+            severity: Severity::Fault,
+            recorded: Some(fault),
+            ..Episode::default()
+        }
+    }
+
+    /// Whether runs that were lost near this episode are due to it.
     fn includes(&self, lost: &LostRuns) -> bool {
-        let concerns_job = || match self.gap {
-            Some(gap) => gap.stops(&lost.job),
-            None => matches!(lost.reason, JobOutcome::Delayed | JobOutcome::Missed),
+        let is_fault = self.severity >= Severity::MemberFault;
+        let Some(gap) = self.gap else {
+            // A fault that cost no work can only delay runs.
+            return is_fault && matches!(lost.reason, JobOutcome::Delayed | JobOutcome::Missed);
         };
-        let stopped_work = self.gap.is_some_and(|gap| gap.downtime_min >= OUTAGE_MIN);
-        (self.severity >= Severity::MemberFault
-            || (self.severity == Severity::Planned && stopped_work))
-            && concerns_job()
+
+        let is_planned_outage =
+            self.severity == Severity::Planned && gap.downtime_min >= OUTAGE_MIN;
+        (is_fault || is_planned_outage) && gap.stops(&lost.job)
     }
 
     /// Sets the severity. Returns false for a pause between two runs that needs no explanation.

@@ -130,6 +130,10 @@ impl Fault {
         self.members.iter().all(|node| other.members.contains(node))
     }
 
+    pub(super) fn is_about_any_of(&self, nodes: &[Name]) -> bool {
+        self.members.iter().any(|node| nodes.contains(node))
+    }
+
     /// Whether it is a planned handover, without a shutdown.
     pub(crate) fn is_handover_only(&self) -> bool {
         self.is_routine() && !self.signs.iter().any(|sign| matches!(sign, Sign::ShutDown { .. }))
@@ -200,6 +204,11 @@ impl Fault {
 
 pub(crate) fn owned(names: &[&Name]) -> Vec<Name> {
     names.iter().copied().cloned().collect()
+}
+
+/// Removes and returns the first fault that matches.
+pub(super) fn take(found: &mut Vec<Fault>, is_wanted: impl FnMut(&Fault) -> bool) -> Option<Fault> {
+    found.iter().position(is_wanted).map(|at| found.remove(at))
 }
 
 fn add_new<T: PartialEq>(all: &mut Vec<T>, more: impl IntoIterator<Item = T>) {

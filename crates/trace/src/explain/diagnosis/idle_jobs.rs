@@ -39,9 +39,10 @@ pub(super) fn idle_jobs(history: &History, episode: &Episode<'_>) -> Vec<IdleJob
 /// Returns the continuous jobs that a handover stopped well before `gap`.
 fn stopped_early(history: &History, gap: &Gap) -> Vec<IdleJob> {
     let Some(era) = history.eras_until(gap.from).last() else { return Vec::new() };
-    let Some((asked, _)) = era.revoked.as_ref().filter(|_| era.led_until() <= gap.until) else {
+    let Some((asked, _)) = &era.revoked else { return Vec::new() };
+    if era.led_until() > gap.until {
         return Vec::new();
-    };
+    }
 
     let stops = history.during(*asked, gap.from.before(OUTAGE_MIN)).iter().filter_map(|event| {
         let Fact::JobAttempt(attempt) = &event.record.fact else { return None };
@@ -70,15 +71,23 @@ fn awaited_turn(history: &History, gap: &Gap) -> Vec<IdleJob> {
         let Fact::JobWaiting { job, waits_for, .. } = &event.record.fact else { continue };
 
         if let Some(wait) = waits.get_mut(job).filter(|wait| !wait.is_over) {
-            (wait.until, wait.is_over) = (event.at, true);
+            wait.until = event.at;
+            wait.is_over = true;
         } else if Wait::of(waits_for) == Wait::Turn && event.at <= reported_by {
-            let (from, until) = (event.at.before(REPORTED_AFTER), era.led_until());
-            let reason = IdleReason::Turn;
-            waits.insert(job, IdleJob { job: job.clone(), reason, from, until, is_over: false });
+            let wait = IdleJob {
+                job: job.clone(),
+                reason: IdleReason::Turn,
+                from: event.at.before(REPORTED_AFTER),
+                until: era.led_until(),
+                is_over: false,
+            };
+            waits.insert(job, wait);
         }
     }
 
     // A wait ends with its leader.
-    waits.values_mut().for_each(|wait| wait.is_over |= era.until.is_some());
+    for wait in waits.values_mut() {
+        wait.is_over |= era.until.is_some();
+    }
     waits.into_values().collect()
 }

@@ -48,6 +48,13 @@ pub(crate) enum Stuck {
     },
 }
 
+/// An agent's current wait for another.
+struct Waiting<'s> {
+    target: &'s Name,
+    since: Moment,
+    goal: Option<&'s Name>,
+}
+
 pub(crate) type StateHistory = Vec<(Moment, AgentState)>;
 
 /// Finds deadlocks and livelocks at the time `at` in the states that a group's agents reported.
@@ -75,7 +82,8 @@ pub(crate) fn state_histories(history: &History, at: Moment) -> BTreeMap<Name, S
         let incarnation = event.record.who.incarnation;
         let (start, histories) = all.entry(event.node().clone()).or_default();
         if *start != incarnation {
-            (*start, *histories) = (incarnation, StateHistory::new());
+            *start = incarnation;
+            histories.clear();
         }
         match status.as_ref().and_then(|status| AgentState::parse(status)) {
             Some(state) if histories.last().is_some_and(|(_, last)| *last == state) => {}
@@ -89,44 +97,60 @@ pub(crate) fn state_histories(history: &History, at: Moment) -> BTreeMap<Name, S
 
 /// Finds the circles of agents that have waited for each other for `SETTLED` or longer.
 fn deadlocks(histories: &BTreeMap<Name, StateHistory>, at: Moment) -> Vec<Impasse> {
-    // By agent: whom it waits for, and since when.
-    let waits = histories.iter().filter_map(|(node, history)| {
-        let target = history.last()?.1.waits_for.as_ref()?;
-        let same = history.iter().rev().take_while(|(_, it)| it.waits_for.as_ref() == Some(target));
-        Some((node, (target, same.last()?.0)))
-    });
-    let waits: BTreeMap<&Name, (&Name, Moment)> = waits.collect();
+    let waits: BTreeMap<&Name, Waiting<'_>> = histories
+        .iter()
+        .filter_map(|(node, history)| Some((node, current_wait(history)?)))
+        .collect();
 
-    // Follow the waits from each agent, until they end or reach one that was visited.
-    let (mut found, mut seen) = (Vec::new(), BTreeSet::new());
+    let mut found = Vec::new();
+    let mut seen = BTreeSet::new();
     for first in waits.keys() {
-        let mut path: Vec<&Name> = Vec::new();
-        let mut next = Some(*first);
-        while let Some(node) = next.filter(|node| seen.insert(*node)) {
-            path.push(node);
-            next = waits.get(node).map(|(target, _)| *target);
-        }
-        // It may lead into a circle that does not begin with the first.
-        let Some(start) = next.and_then(|node| path.iter().position(|known| *known == node)) else {
-            continue;
-        };
-        let circle = &path[start..];
-        let since = circle.iter().filter_map(|node| Some(waits.get(node)?.1)).max().unwrap_or(at);
+        let circle = circle_from(first, &waits, &mut seen);
+        let Some(since) = circle.iter().map(|node| waits[node].since).max() else { continue };
         if at.since(since) < SETTLED {
             continue;
         }
-        let wait = |node: &&Name| {
-            let goal = histories.get(*node)?.last()?.1.goal.clone();
-            Some(Stuck::Waits { node: (*node).clone(), target: waits.get(node)?.0.clone(), goal })
-        };
+
+        let evidence = circle.iter().map(|&node| {
+            let Waiting { target, goal, .. } = waits[node];
+            Stuck::Waits { node: node.clone(), target: target.clone(), goal: goal.cloned() }
+        });
         found.push(Impasse {
             kind: ImpasseKind::Deadlock,
             since,
-            members: circle.iter().map(|node| (*node).clone()).collect(),
-            evidence: circle.iter().filter_map(wait).collect(),
+            members: circle.iter().copied().cloned().collect(),
+            evidence: evidence.collect(),
         });
     }
     found
+}
+
+fn current_wait(history: &[(Moment, AgentState)]) -> Option<Waiting<'_>> {
+    let (_, state) = history.last()?;
+    let target = state.waits_for.as_ref()?;
+    let same = history.iter().rev().take_while(|(_, it)| it.waits_for.as_ref() == Some(target));
+    let (since, _) = same.last()?;
+    Some(Waiting { target, since: *since, goal: state.goal.as_ref() })
+}
+
+/// Follows the waits from `first`, and returns the circle that they lead into. Returns no agents if
+/// the waits end, or reach an agent that an earlier search has `seen`.
+fn circle_from<'s>(
+    first: &'s Name,
+    waits: &BTreeMap<&'s Name, Waiting<'s>>,
+    seen: &mut BTreeSet<&'s Name>,
+) -> Vec<&'s Name> {
+    let mut path = Vec::new();
+    let mut node = first;
+    while seen.insert(node) {
+        let Some(wait) = waits.get(node) else { return Vec::new() };
+        path.push(node);
+        node = wait.target;
+    }
+
+    // The circle need not begin with `first`.
+    let start = path.iter().position(|known| *known == node).unwrap_or(path.len());
+    path.split_off(start)
 }
 
 /// Finds the agents that have been cycling since any agent last completed a task.
@@ -160,27 +184,40 @@ fn cycle(node: &Name, history: &[(Moment, AgentState)], at: Moment) -> Option<(M
         return None;
     }
 
-    // A place is a state without its counters.
-    let place = |state: &AgentState| {
-        (state.activity, state.goal.clone(), state.waits_for.clone(), state.beliefs.clone())
-    };
-    let mut places: Vec<(Moment, _)> =
-        history.iter().map(|(when, state)| (*when, place(state))).collect();
-    places.dedup_by(|next, before| next.1 == before.1);
+    let mut steps: Vec<Step<'_>> =
+        history.iter().map(|(at, state)| Step { at: *at, state }).collect();
+    steps.dedup_by(|next, before| next.is_like(before));
+
+    let last = steps.last()?;
+    let visits: Vec<usize> = (0..steps.len()).filter(|at| steps[*at].is_like(last)).collect();
+    let [first, .., previous, _] = visits[..] else { return None };
 
     // It is still cycling unless it has stayed here twice as long as its last lap took.
-    let (_, last) = places.last()?;
-    let visits: Vec<usize> = (0..places.len()).filter(|at| places[*at].1 == *last).collect();
-    let [first, .., before, now] = visits[..] else { return None };
-    let (times, lasted) = (visits.len() - 1, places[now].0.since(places[before].0));
-    if times < CYCLES_MIN || at.since(places[now].0) > 2 * lasted {
+    let times = visits.len() - 1;
+    let lap_time = last.at.since(steps[previous].at);
+    if times < CYCLES_MIN || at.since(last.at) > 2 * lap_time {
         return None;
     }
-    let path = places[before..now]
-        .iter()
-        .map(|(_, (activity, goal, ..))| (*activity, goal.clone()))
-        .collect();
-    Some((places[first].0, Stuck::Cycles { node: node.clone(), times, path }))
+
+    let lap = &steps[previous..steps.len() - 1];
+    let path = lap.iter().map(|step| (step.state.activity, step.state.goal.clone())).collect();
+    Some((steps[first].at, Stuck::Cycles { node: node.clone(), times, path }))
+}
+
+/// A state that an agent entered.
+struct Step<'s> {
+    at: Moment,
+    state: &'s AgentState,
+}
+
+impl Step<'_> {
+    /// Whether both have the same state, apart from its counters.
+    fn is_like(&self, other: &Step<'_>) -> bool {
+        self.state.activity == other.state.activity
+            && self.state.goal == other.state.goal
+            && self.state.waits_for == other.state.waits_for
+            && self.state.beliefs == other.state.beliefs
+    }
 }
 
 impl ImpasseKind {

@@ -47,6 +47,12 @@ pub(crate) struct RepeatedRun {
     pub(crate) at: Moment,
 }
 
+/// The first attempt of a run that was cut off, and the member on which it ran.
+struct CutOff<'h> {
+    attempt: u64,
+    node: Option<&'h Name>,
+}
+
 impl JobProblems {
     /// Replays a group's recorded events in time order.
     pub(crate) fn of(history: &History) -> JobProblems {
@@ -71,16 +77,20 @@ impl JobProblems {
             }
         }
 
-        // Spans may lack the success that ended `job_gave_up`, and a removed job has none.
+        problems.clear_given_up(history);
+        problems.clear_continuous(history);
+        problems
+    }
+
+    /// Spans may lack the success that ended `job_gave_up`, and a removed job has none. So the end
+    /// of that condition clears the runs that gave up before it.
+    fn clear_given_up(&mut self, history: &History) {
         let reports = history.conditions.iter().filter(|it| it.is(ConditionKind::JobGaveUp));
         let last = reports.max_by_key(|it| (it.until.is_none(), it.until));
         let ended = last.filter(|it| it.is_cleared).and_then(|it| it.until);
-        for failure in problems.failures.values_mut().filter(|it| it.holds()) {
+        for failure in self.failures.values_mut().filter(|it| it.holds()) {
             failure.cleared = ended.filter(|ended| failure.at < *ended);
         }
-
-        problems.clear_continuous(history);
-        problems
     }
 
     /// A continuous job records no success. Its failure is cleared at the end of the gap that
@@ -98,9 +108,12 @@ impl JobProblems {
 
         let gaps = history.job_gaps.iter().chain(&history.gaps);
         for gap in gaps.filter(|gap| gap.after == Some(Work::Running)) {
-            while let Some((&at, _)) = open.range(gap.from..).next().filter(|it| *it.0 <= gap.until)
+            while let Some((&at, _)) = open.range(gap.from..).next()
+                && at <= gap.until
             {
-                open.remove(&at).into_iter().flatten().for_each(|it| it.cleared = Some(gap.until));
+                for failure in open.remove(&at).into_iter().flatten() {
+                    failure.cleared = Some(gap.until);
+                }
             }
         }
     }
@@ -114,16 +127,7 @@ impl JobProblems {
 
         let known = self.failures.get_mut(&attempt.job);
         let before = known.as_ref().map_or(0, |failure| failure.runs_given_up);
-        let has_failed = match attempt.ending() {
-            JobOutcome::Failed | JobOutcome::TimedOut => true,
-            JobOutcome::Interrupted | JobOutcome::PlannedStop => attempt.due.is_some(),
-            // The leader was lost during the attempt, and committed no outcome. If it did record
-            // the attempt's failure, keep that, since it says more.
-            JobOutcome::Unknown => known.as_ref().is_none_or(|known| {
-                (&known.attempt.due, known.attempt.attempt) != (&attempt.due, attempt.attempt)
-            }),
-            _ => false,
-        };
+        let has_failed = is_failure(attempt, known.as_deref());
 
         // A failed attempt does not replace a run that gave up.
         if attempt.gave_up || (has_failed && before == 0) {
@@ -147,6 +151,20 @@ impl JobProblems {
     }
 }
 
+/// Whether `attempt` is a failure to record. `known` is the job's failure so far.
+fn is_failure(attempt: &JobAttempt, known: Option<&Failure>) -> bool {
+    match attempt.ending() {
+        JobOutcome::Failed | JobOutcome::TimedOut => true,
+        JobOutcome::Interrupted | JobOutcome::PlannedStop => attempt.due.is_some(),
+        // The leader was lost during the attempt, and committed no outcome. If it did record the
+        // attempt's failure, keep that, since it says more.
+        JobOutcome::Unknown => known.is_none_or(|known| {
+            known.attempt.due != attempt.due || known.attempt.attempt != attempt.attempt
+        }),
+        _ => false,
+    }
+}
+
 /// Returns those of the runs that no retry has made up.
 pub(crate) fn open_loss(lost: &LostRuns) -> Option<Loss> {
     let count = lost.count.saturating_sub(lost.made_up.len() as u64);
@@ -167,8 +185,8 @@ pub(crate) fn open_loss(lost: &LostRuns) -> Option<Loss> {
 fn repeated_runs(history: &History) -> Vec<RepeatedRun> {
     use JobOutcome::{Interrupted, PlannedStop, TimedOut, Unknown};
     let mut found = Vec::new();
-    // The runs that have not ended, by job and due time: the attempt that was cut off, and where.
-    let mut cut_off = BTreeMap::<(&Name, &str), (u64, Option<&Name>)>::new();
+    // The runs that have not ended, by job and due time.
+    let mut cut_off = BTreeMap::<(&Name, &str), CutOff<'_>>::new();
 
     for event in &history.events {
         let Fact::JobAttempt(attempt) = &event.record.fact else { continue };
@@ -178,9 +196,8 @@ fn repeated_runs(history: &History) -> Vec<RepeatedRun> {
         if attempt.gave_up {
             cut_off.remove(&run);
         } else if attempt.has_succeeded() {
-            let Some((_, node)) = cut_off.remove(&run).filter(|it| it.0 < attempt.attempt) else {
-                continue;
-            };
+            let first = cut_off.remove(&run).filter(|first| first.attempt < attempt.attempt);
+            let Some(CutOff { node, .. }) = first else { continue };
             found.push(RepeatedRun {
                 job: attempt.job.clone(),
                 due: due.into(),
@@ -191,7 +208,8 @@ fn repeated_runs(history: &History) -> Vec<RepeatedRun> {
         } else if attempt.has_died
             || matches!(attempt.ending(), Interrupted | PlannedStop | TimedOut | Unknown)
         {
-            cut_off.entry(run).or_insert((attempt.attempt, ran_on(history, event, attempt)));
+            let node = ran_on(history, event, attempt);
+            cut_off.entry(run).or_insert(CutOff { attempt: attempt.attempt, node });
         }
     }
     found

@@ -7,7 +7,6 @@ use super::episode::Episode;
 use super::fault::Remedy;
 use super::ranking::{JUST_NOW, NEAR};
 use super::verdict::Verdict;
-use crate::Name;
 use crate::explain::timeline::{CLOCK_ERROR, Era, History};
 
 /// Fewer shutdowns of leaders in a row may be an operator's.
@@ -31,9 +30,11 @@ impl Verdict {
 fn restarted_leaders(history: &History, episode: &Episode<'_>) -> Option<usize> {
     let mut nodes = Vec::new();
     let mut processes = BTreeSet::new();
-    let is_later = |era: &&Era| era.until.is_none_or(|at| at > episode.until.after(CLOCK_ERROR));
-    let eras = history.eras_until(episode.until).iter().rev().skip_while(is_later);
-    for era in eras.take(RESTARTS_MAX) {
+    let end = episode.until.after(CLOCK_ERROR);
+    let newest_first = history.eras_until(episode.until).iter().rev();
+    let ended = newest_first.skip_while(|era| era.until.is_none_or(|at| at > end));
+
+    for era in ended.take(RESTARTS_MAX) {
         let process = history.members.process(&era.leader, era.since);
         let has_stopped =
             process.is_some_and(|it| it.is_stopped && it.last.since(era.led_until()) <= NEAR);
@@ -47,22 +48,21 @@ fn restarted_leaders(history: &History, episode: &Episode<'_>) -> Option<usize> 
         }
         nodes.push(&era.leader);
 
-        // The former leader's own shutdown may end during this term.
-        let has_restarted = |node: &Name| {
-            let process = history.members.process(node, era.led_until());
-            process.is_some_and(|it| it.first > era.since)
-                && history
-                    .eras_until(era.since)
-                    .iter()
-                    .rev()
-                    .nth(1)
-                    .is_none_or(|it| it.leader != *node)
-        };
-        if history.members.voters(era.since).iter().any(has_restarted) {
+        if has_follower_restarted(history, era) {
             break;
         }
     }
 
     let distinct = BTreeSet::from_iter(&nodes).len();
     (nodes.len() >= RESTARTS_MIN && (2..nodes.len()).contains(&distinct)).then_some(nodes.len())
+}
+
+/// Whether a voter started during `era`. The former leader does not count: its own shutdown may end
+/// during this term.
+fn has_follower_restarted(history: &History, era: &Era) -> bool {
+    let former = history.eras_until(era.since).iter().nth_back(1).map(|former| &former.leader);
+    let mut followers = history.members.voters(era.since).iter().filter(|it| Some(*it) != former);
+    followers.any(|node| {
+        history.members.process(node, era.led_until()).is_some_and(|it| it.first > era.since)
+    })
 }

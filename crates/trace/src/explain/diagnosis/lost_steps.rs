@@ -20,6 +20,14 @@ pub(crate) struct LostStep {
     pub(crate) gave_up: bool,
 }
 
+/// The lost attempts of one step.
+#[derive(Default)]
+struct Losses {
+    /// A set, because two leaders may find the same attempt.
+    attempts: BTreeSet<u64>,
+    gave_up: bool,
+}
+
 /// Returns the steps that were lost most often in `gap`.
 pub(crate) fn lost_steps(history: &History, gap: &Gap) -> Vec<LostStep> {
     let next =
@@ -27,24 +35,22 @@ pub(crate) fn lost_steps(history: &History, gap: &Gap) -> Vec<LostStep> {
     let horizon = gap.until.after(FOUND_WITHIN);
     let until = next.map_or(horizon, |next| next.from.min(horizon));
 
-    // By task and step: the lost attempts, and whether it gave up. Two leaders may find the same
-    // attempt.
-    let mut found = BTreeMap::<_, (BTreeSet<u64>, bool)>::new();
+    let mut found = BTreeMap::<_, Losses>::new();
     for event in history.during(gap.from, until) {
         if let Fact::StepLost { task, step, attempt, gave_up } = &event.record.fact {
-            let (attempts, has_given_up) = found.entry((task, step)).or_default();
-            attempts.insert(*attempt);
-            *has_given_up |= gave_up;
+            let losses = found.entry((task, step)).or_default();
+            losses.attempts.insert(*attempt);
+            losses.gave_up |= gave_up;
         }
     }
 
-    let most = found.values().map(|(attempts, _)| attempts.len()).max();
-    found.retain(|_, (attempts, _)| Some(attempts.len()) == most);
-    let steps = found.into_iter().map(|((task, step), (attempts, gave_up))| LostStep {
+    let most = found.values().map(|losses| losses.attempts.len()).max();
+    found.retain(|_, losses| Some(losses.attempts.len()) == most);
+    let steps = found.into_iter().map(|((task, step), losses)| LostStep {
         task: task.clone(),
         step: step.clone(),
-        count: attempts.len(),
-        gave_up,
+        count: losses.attempts.len(),
+        gave_up: losses.gave_up,
     });
     steps.take(NAMED_MAX).collect()
 }

@@ -16,8 +16,9 @@ pub(crate) fn costly(
     from: Moment,
     until: Moment,
 ) -> impl Iterator<Item = Duration> {
-    let has_lapsed = move |era: &&Era| era.lapsed.is_some_and(|at| (from..=until).contains(&at));
-    history.eras().iter().filter(has_lapsed).filter_map(|era| stall_behind_lapse(history, era))
+    let eras = history.eras().iter();
+    eras.filter(move |era| era.lapsed.is_some_and(|at| (from..=until).contains(&at)))
+        .filter_map(|era| stall_behind_lapse(history, era))
 }
 
 /// Returns an upper bound on the stall, of the leader or else of its voters, that made the lease of
@@ -39,11 +40,9 @@ fn stall_behind_lapse(history: &History, era: &Era) -> Option<Duration> {
 
 /// Returns the time from the lapse until the member knew a leader again, if stalls explain it.
 fn silence_of_stalled_voters(history: &History, era: &Era, lapsed: Moment) -> Option<Duration> {
-    let ends_silence = |event: &&Event| {
-        *event.node() == era.leader
-            && matches!(event.record.fact, Fact::LeaderKnown { .. } | Fact::Elected { .. })
-    };
-    let ended = history.during(lapsed, history.span().1).iter().find(ends_silence)?.at;
+    let later = history.during(lapsed, history.span().1).iter();
+    let mut own = later.filter(|event| *event.node() == era.leader);
+    let ended = own.find(|event| shows_leader(event))?.at;
     let silence = ended.since(lapsed);
 
     // A brief stall during a long outage is no reason to tolerate the whole outage.
@@ -52,4 +51,8 @@ fn silence_of_stalled_voters(history: &History, era: &Era, lapsed: Moment) -> Op
     let stalled: Duration = stalls.map(|stall| stall.lag).sum();
     let is_explained = !stalled.is_zero() && silence < stalled * 2 + TOLERANCE_RECOMMENDED;
     is_explained.then_some(silence)
+}
+
+fn shows_leader(event: &Event) -> bool {
+    matches!(event.record.fact, Fact::LeaderKnown { .. } | Fact::Elected { .. })
 }

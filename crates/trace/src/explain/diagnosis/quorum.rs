@@ -1,7 +1,8 @@
 //! Finds the times in a leader change at which too few voters ran for a quorum. `context.before`
 //! is the leadership that ended, if one is known. A *miss* is a failure to reach or hear a peer.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::time::Duration;
 
 use super::cause::Cause;
@@ -23,23 +24,25 @@ pub(crate) struct Shortage<'h> {
 
 /// Splits the incident wherever a voter left or returned, and returns the parts with too few.
 pub(crate) fn shortages<'h>(context: &IncidentContext<'h>) -> Vec<Shortage<'h>> {
-    let absences: Vec<_> = context
-        .voters()
-        .iter()
-        .map(|node| (node, [down_times(context, node), silent_times(context, node)].concat()))
-        .collect();
     let mut edges = BTreeSet::from([context.from, context.until]);
-    edges.extend(
-        absences.iter().flat_map(|(_, times)| times).flat_map(|(from, until)| [*from, *until]),
-    );
+    let mut absences = BTreeMap::new();
+    for node in context.voters() {
+        let mut times = down_times(context, node);
+        times.extend(silent_times(context, node));
+        edges.extend(times.iter().flat_map(|time| [time.start, time.end]));
+        absences.insert(node, times);
+    }
 
     let needs_all = waits_for_bootstrap(context);
     let mut found = Vec::new();
     for (&from, &until) in edges.iter().zip(edges.iter().skip(1)) {
-        let down = absences
-            .iter()
-            .filter(|(_, times)| times.iter().any(|it| it.0 <= from && until <= it.1));
-        let down: Vec<&Name> = down.map(|(node, _)| *node).collect();
+        let mut down = Vec::new();
+        for (node, times) in &absences {
+            if times.iter().any(|time| time.start <= from && until <= time.end) {
+                down.push(*node);
+            }
+        }
+
         if !down.is_empty() && (needs_all || context.members.blocks_quorum(down.len(), from)) {
             found.push(Shortage { from, until, down });
         }
@@ -68,15 +71,18 @@ pub(crate) fn no_quorum(context: &IncidentContext<'_>) -> Option<Fault> {
     let sign = if running * 2 > voters {
         Sign::TooFewForBootstrap { running, voters }
     } else if context.before.is_some()
-        && shortage.down.iter().any(|node| {
-            context.members.processes(node).is_empty() || down_times(context, node).is_empty()
-        })
+        && !shortage.down.iter().all(|node| is_proven_down(context, node))
     {
         Sign::TooFewAnswered { running, voters }
     } else {
         Sign::TooFewVoters { running, voters }
     };
     Some(context.finding(Cause::NoQuorum, &shortage.down, sign))
+}
+
+/// Whether the records of `node` show a time in the incident without a process.
+fn is_proven_down(context: &IncidentContext<'_>, node: &Name) -> bool {
+    !context.members.processes(node).is_empty() && !down_times(context, node).is_empty()
 }
 
 /// Whether a voter ran during the shortage, and the shortage was more than a staggered start.
@@ -114,20 +120,23 @@ fn is_lived_through(context: &IncidentContext<'_>, shortage: &Shortage<'_>) -> b
     context.voters().iter().filter(|node| !down.contains(node)).any(|node| {
         let has_run =
             context.members.process(node, *from).is_some_and(|process| process.last > *from);
-        let was_down = down_times(context, node).iter().any(|(since, _)| since <= until);
+        let was_down = down_times(context, node).iter().any(|time| time.start <= *until);
         has_run && (is_lasting || !was_down)
     })
 }
 
 /// Returns the parts of the incident in which `node` provably had no process.
-fn down_times(context: &IncidentContext<'_>, node: &Name) -> Vec<(Moment, Moment)> {
+fn down_times(context: &IncidentContext<'_>, node: &Name) -> Vec<Range<Moment>> {
     let processes = context.members.processes(node);
     let begun = processes.partition_point(|process| process.first <= context.from);
     let mut times = Vec::new();
 
-    if begun == 0 {
-        times.extend(down_before_records(context, node).map(|until| (context.from, until)));
+    if begun == 0
+        && let Some(until) = down_before_records(context, node)
+    {
+        times.push(context.from..until.min(context.until));
     }
+
     for (at, process) in processes.iter().enumerate().skip(begun.saturating_sub(1)) {
         if process.last >= context.until {
             break;
@@ -136,25 +145,23 @@ fn down_times(context: &IncidentContext<'_>, node: &Name) -> Vec<(Moment, Moment
         // Proof of its end is a recorded shutdown, a refused connection or a later process.
         // Incomplete records do not date its end.
         if !process.is_incomplete && (process.has_exited() || back.is_some()) {
-            times.push((end_of(context, process).max(context.from), back.unwrap_or(context.until)));
+            let until = back.map_or(context.until, |back| back.min(context.until));
+            times.push(end_of(context, process).max(context.from)..until);
         }
     }
 
-    times.iter_mut().for_each(|(_, until)| *until = context.until.min(*until));
-    times.retain(|(from, until)| from < until);
+    times.retain(|time| !time.is_empty());
     times
 }
 
 /// Returns the parts of the incident in which `node` was stalled, or has been silent ever since.
-fn silent_times(context: &IncidentContext<'_>, node: &Name) -> Vec<(Moment, Moment)> {
-    let stalls = context
-        .members
-        .stalls(node, context.from, context.until)
-        .iter()
-        .filter(|stall| stall.is_exact && stall.lag >= context.timeout);
-    let mut times = Vec::from_iter(
-        stalls.map(|stall| (stall.from.max(context.from), stall.until.min(context.until))),
-    );
+fn silent_times(context: &IncidentContext<'_>, node: &Name) -> Vec<Range<Moment>> {
+    let mut times = Vec::new();
+    for stall in context.members.stalls(node, context.from, context.until) {
+        if stall.is_exact && stall.lag >= context.timeout {
+            times.push(stall.from.max(context.from)..stall.until.min(context.until));
+        }
+    }
 
     // Silent ever since: its sign of life is overdue, and a call failed after its last record.
     let process = context.members.processes(node).last();
@@ -163,7 +170,7 @@ fn silent_times(context: &IncidentContext<'_>, node: &Name) -> Vec<(Moment, Mome
         && process.is_none_or(|process| process.is_overdue(context.until))
         && let Some(miss) = misses.find(|miss| process.is_none_or(|process| process.last < miss.at))
     {
-        times.push((miss.at, context.until));
+        times.push(miss.at..context.until);
     }
     times
 }
@@ -179,7 +186,8 @@ fn end_of(context: &IncidentContext<'_>, process: &Process) -> Moment {
         .map_or(overdue, |refused| refused.before(context.timeout).clamp(process.last, overdue))
 }
 
-/// Returns until when a member was down whose records begin after the incident does, or are missing.
+/// Returns until when a member was down whose records begin after the incident does, or are
+/// missing.
 fn down_before_records(context: &IncidentContext<'_>, node: &Name) -> Option<Moment> {
     let first = context.members.processes(node).first();
     if first.is_some_and(|process| !process.has_start) {
@@ -198,10 +206,7 @@ fn down_before_records(context: &IncidentContext<'_>, node: &Name) -> Option<Mom
     if !is_first_start(context) && !context.was_reached(node) {
         return None;
     }
-    let refused = context
-        .failures_to_reach(node)
-        .filter(|miss| miss.cause == Problem::Refused && miss.at <= context.until)
-        .last()?;
+    let refused = context.refused_connections(node).filter(|it| it.at <= context.until).last()?;
     let is_still_absent = context.incident.until.is_none()
         || context.history.absent.iter().any(|(absent, _)| absent == node);
     Some(match first {
@@ -220,5 +225,5 @@ fn is_first_start(context: &IncidentContext<'_>) -> bool {
 fn waits_for_bootstrap(context: &IncidentContext<'_>) -> bool {
     context.incident.until.is_none()
         && is_first_start(context)
-        && context.alarms().any(|(_, alarm, _)| alarm == Problem::WaitsForMembers)
+        && context.has_alarm(&Problem::WaitsForMembers)
 }

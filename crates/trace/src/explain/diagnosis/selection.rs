@@ -34,7 +34,10 @@ fn failed_check_beside<'e, 'h>(
     met: &Episode<'_>,
     episodes: &'e [Episode<'h>],
 ) -> Option<&'e Episode<'h>> {
-    met.gap.filter(|gap| gap.job.is_some())?;
+    if met.gap.is_none_or(|gap| gap.job.is_none()) {
+        return None;
+    }
+
     episodes.iter().rfind(|outage| {
         let has_failed_check = outage
             .gap
@@ -67,22 +70,26 @@ fn loss_of_missing_voter<'e, 'h>(
     });
 
     // A loss that began with a leader change has no episode of its own.
-    let distance = |it: &Episode<'_>| it.distance(*since, *since);
-    let change = outages.filter(|it| distance(it) <= NEAR).min_by_key(|it| distance(it));
+    let closest = outages.min_by_key(|it| it.distance(*since, *since));
+    let change = closest.filter(|it| it.distance(*since, *since) <= NEAR);
     caused.or(own).or(change)
 }
 
 /// Returns the newest fault, or the outage from which that fault follows.
 fn newest_fault<'e, 'h>(episodes: &'e [Episode<'h>], now: Moment) -> Option<&'e Episode<'h>> {
-    let faults = || episodes.iter().filter(|it| it.severity >= Severity::MemberFault);
+    let faults = episodes.iter().filter(|it| it.severity >= Severity::MemberFault);
 
-    // A fault that never ends would hide all later ones, so after a while its beginning counts.
-    let is_old = |it: &Episode<'_>| !it.is_over && now.since(it.from) > JUST_NOW;
-    let mut fault = faults().max_by_key(|it| if is_old(it) { it.from } else { it.until })?;
-    while let Some(outage) = faults().rfind(|outage| follows_from(fault, outage)) {
+    let mut fault = faults.clone().max_by_key(|it| recency(it, now))?;
+    while let Some(outage) = faults.clone().rfind(|outage| follows_from(fault, outage)) {
         fault = outage;
     }
     Some(fault)
+}
+
+/// Returns the time by which a fault counts as newer than another: its end. One that never ends
+/// would hide all later ones, so after a while its beginning counts.
+fn recency(fault: &Episode<'_>, now: Moment) -> Moment {
+    if !fault.is_over && now.since(fault.from) > JUST_NOW { fault.from } else { fault.until }
 }
 
 /// Whether `fault` came during `outage` or in the minute after it, is over, and is smaller. The
@@ -129,36 +136,43 @@ pub(crate) fn other_faults<'e, 'h>(
     // By member: the position of its newest series, and when that ended.
     let mut newest = BTreeMap::<&Name, (usize, Moment)>::new();
     for episode in episodes.iter().filter(|it| it.severity >= Severity::MemberFault) {
-        let member = episode.incidents.first().and_then(|incident| incident.member());
-        let at = match member.and_then(|member| newest.get(member)) {
-            Some((at, ended)) if episode.from.since(*ended) <= STREAK_WITHIN => *at,
-            _ => {
-                series.push(Vec::new());
-                series.len() - 1
-            }
+        let Some(member) = episode.incidents.first().and_then(|incident| incident.member()) else {
+            series.push(vec![episode]);
+            continue;
         };
-        series[at].push(episode);
-        newest.extend(member.map(|member| (member, (at, episode.until))));
+
+        match newest.get_mut(member) {
+            Some((at, ended)) if episode.from.since(*ended) <= STREAK_WITHIN => {
+                series[*at].push(episode);
+                *ended = episode.until;
+            }
+            _ => {
+                newest.insert(member, (series.len(), episode.until));
+                series.push(vec![episode]);
+            }
+        }
     }
 
-    // Leave out a series that the report of `explained` already shows. That report includes the
-    // faults of members within `NEAR` of it.
-    let is_shown = |it: &&Episode<'_>| {
-        explained.is_some_and(|explained| {
-            std::ptr::eq(*it, explained)
-                || (!it.is_outage() && explained.distance(it.from, it.from) <= NEAR)
-        })
-    };
-    series.iter().filter(|series| !series.iter().any(is_shown)).map(|series| series[0]).collect()
+    if let Some(explained) = explained {
+        series.retain(|series| !series.iter().any(|it| is_shown_with(it, explained)));
+    }
+    series.iter().map(|series| series[0]).collect()
+}
+
+/// Whether the report of `explained` shows `episode`. It includes the faults of members near it.
+fn is_shown_with(episode: &Episode<'_>, explained: &Episode<'_>) -> bool {
+    std::ptr::eq(episode, explained)
+        || (!episode.is_outage() && explained.distance(episode.from, episode.from) <= NEAR)
 }
 
 /// Returns the episode that begins at `at`, or else the one in progress, or else the nearest.
 pub(crate) fn nearest<'e, 'h>(episodes: &'e [Episode<'h>], at: Moment) -> Option<&'e Episode<'h>> {
     // Reports print times to the millisecond, and old ones to the second.
     let unit = if at.0.is_multiple_of(1_000_000_000) { 1_000_000_000 } else { 1_000_000 };
-    let begins = |episode: &Episode<'_>| episode.from.0 / unit == at.0 / unit;
-    // A member that is down for good does not hide what happens meanwhile.
-    episodes
-        .iter()
-        .min_by_key(|it| (!begins(it), it.distance(at, at), !it.is_outage(), Reverse(it.from)))
+
+    // An outage comes first, so that a member that is down for good does not hide it.
+    episodes.iter().min_by_key(|it| {
+        let begins_then = it.from.0 / unit == at.0 / unit;
+        (!begins_then, it.distance(at, at), !it.is_outage(), Reverse(it.from))
+    })
 }

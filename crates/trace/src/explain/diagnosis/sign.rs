@@ -16,10 +16,12 @@ pub(crate) enum Sign {
     // Starts and stops.
     /// These members started, and there was no leader yet.
     FirstStart(Vec<Name>),
+    /// It could not start.
     StartFailed {
         node: Name,
         error: Box<str>,
     },
+    /// It recorded a complete shutdown.
     ShutDown {
         node: Name,
         back: Option<Moment>,
@@ -30,6 +32,7 @@ pub(crate) enum Sign {
         reason: Reason,
         detail: Option<Box<str>>,
     },
+    /// It handed over in order to shut down, but did not record the end of that shutdown.
     ShutdownUnfinished {
         node: Name,
         back: Option<Moment>,
@@ -57,13 +60,16 @@ pub(crate) enum Sign {
         count: usize,
         within: Duration,
     },
+    /// Peers were refused connections to it after its last record.
     ConnectionsRefused(Name),
 
     // Pauses of a process.
+    /// It stalled for `lag`.
     TimersLate {
         node: Name,
         lag: Duration,
     },
+    /// It stalled `count` times around the incident.
     TimersOftenLate {
         node: Name,
         count: usize,
@@ -77,19 +83,23 @@ pub(crate) enum Sign {
     },
 
     // Disks.
+    /// It refused requests because its disk had failed.
     RefusedForStorage(Name),
     WriteFailed {
         node: Name,
         error: Name,
     },
+    /// Its slowest write took that long, while its process ran.
     WritePending {
         node: Name,
         took: Duration,
     },
+    /// Its slowest write prolonged the election.
     ElectionWaitedForDisk {
         node: Name,
         took: Duration,
     },
+    /// It exited, and its next process started without the stored state.
     RestartedOn {
         node: Name,
         at: Moment,
@@ -108,11 +118,13 @@ pub(crate) enum Sign {
     },
 
     // Handovers.
+    /// The leader recorded why it stepped down voluntarily.
     HandedOver {
         node: Name,
         to: Option<Name>,
         reason: Reason,
     },
+    /// It handed over after a failure of the work, but the failed run is not in the records.
     HandedOverForFailure(Name),
     /// Only a follower recorded this handover by `node`. `has_stalled` is about the work.
     HandoverReceived {
@@ -125,22 +137,28 @@ pub(crate) enum Sign {
         leader: Name,
         to: Name,
     },
+    /// It resigned after its storage had stalled. The disk may be slow or failed.
     ResignedForDisk(Name),
     ResignedWithoutReason(Name),
+    /// No follower saw this leader resign, which rules out a shutdown.
     DidNotResign(Name),
 
     // Elections.
+    /// A transfer or a manual campaign made it a candidate.
     CampaignedOnRequest(Name),
     /// A rival's higher term deposed it just after its election.
     Deposed(Name),
+    /// The other voters were down, so those that ran were no quorum.
     TooFewVoters {
         running: usize,
         voters: usize,
     },
+    /// As `TooFewVoters`, without proof that each of the others was down.
     TooFewAnswered {
         running: usize,
         voters: usize,
     },
+    /// A majority ran, but a bootstrap waits for all members.
     TooFewForBootstrap {
         running: usize,
         voters: usize,
@@ -150,7 +168,9 @@ pub(crate) enum Sign {
         split: u64,
         failed: u64,
     },
+    /// The time from noticing the loss of the leader to the winning campaign.
     ElectionsFailed(Duration),
+    /// The time from the winning campaign until its leader was established.
     SlowElection(Duration),
     ElectionTimeout(Duration),
 
@@ -167,10 +187,12 @@ pub(crate) enum Sign {
     ArrivedBothWays,
     /// Messages crossed them only from these members.
     ArrivedFrom(Vec<Name>),
+    /// `peer` refused connections although it ran, and neither had ever reached the other.
     RefusedWhileRunning {
         by: Name,
         peer: Name,
     },
+    /// The links of `nodes` broke `count` times.
     Flapped {
         nodes: Vec<Name>,
         count: usize,
@@ -205,10 +227,12 @@ pub(crate) enum Sign {
     RestartDelayed {
         node: Name,
     },
+    /// The leader ran no work, and no voter was drained.
     IdleLeader {
         leader: Name,
         standby: Option<Standby>,
     },
+    /// The leader ran no work, and some voters were drained.
     NobodyTookOver {
         leader: Name,
         standby: Option<Standby>,
@@ -238,10 +262,12 @@ pub(crate) enum Sign {
         is_intermittent: bool,
         unfit: Vec<Name>,
     },
+    /// A handover waited that long for the open requests.
     AwaitedRequests {
         node: Name,
         lasted: Duration,
     },
+    /// The leader admitted no requests during its set-up.
     SetUpRan {
         node: Name,
         lasted: Duration,

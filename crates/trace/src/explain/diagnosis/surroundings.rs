@@ -1,28 +1,30 @@
 //! Adds to the diagnosis (`Verdict`) of an outage or fault (`Episode`) what happened around it.
 
+mod flapping;
+mod running_jobs;
+
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use self::running_jobs::running_jobs;
 use super::cause::Cause;
 use super::dropped::DroppedWork;
 use super::episode::Episode;
 use super::fault::{Fault, Remedy};
 use super::idle_jobs::{IdleJob, idle_jobs};
-use super::member_faults::REPEATED;
 use super::pauses;
 use super::ranking::NEAR;
 use super::selection::nearest;
 use super::sign::Sign;
 use super::verdict::Verdict;
-use crate::explain::timeline::{Event, History, JobOutcome, Maintenance, Members, Moment};
-use crate::{Fact, JobAttempt, Name, OrderBy};
+use crate::explain::timeline::{History, Maintenance, Moment};
+use crate::{Name, OrderBy};
 use hustings::internal::conditions::ConditionKind;
 
-/// The most episodes, and the most changes by operators, that are shown around one.
+/// The most episodes whose faults are shown around one.
 const NEAR_MAX: usize = 16;
-/// How far from the gap the record of a run that it cut off may be.
-const REPORT_DELAY: Duration = Duration::from_secs(1);
+/// The most cancellations of work, and the most changes by operators, that are shown.
+const LISTED_MAX: usize = 8;
 
 /// The cancelled work, stalls and operators' changes around an episode.
 #[derive(Debug, Clone, Default)]
@@ -44,69 +46,41 @@ impl Verdict {
         episode: &Episode<'_>,
         until_now: bool,
     ) -> Surroundings {
-        // A member can be absent for weeks, which would be near everything. So an ongoing episode
-        // counts only at its start, unless the group is without work or a leader.
-        let end = |it: &Episode<'_>| if it.is_over || it.is_outage() { it.until } else { it.from };
-        let from = episode.from.before(NEAR);
-        let until = end(episode).after(NEAR);
-
-        // Select the most severe episodes nearby.
-        let mut near =
-            Vec::from_iter(episodes.iter().filter(|it| it.from <= until && from <= end(it)));
-        near.retain(|it| !matches!(*it.incidents, [only] if only.is_runoff(history)));
-        near.order_by_key(|it| (Reverse(it.severity), it.distance(episode.from, episode.from)));
-        near.truncate(NEAR_MAX);
-        if until_now {
-            near.extend(history.absent.iter().filter_map(|(_, since)| nearest(episodes, *since)));
-        }
-        // `remove_repeats` keeps the first of equal faults, so put the nearest episodes first.
-        near.order_by_key(|it| (it.distance(episode.from, episode.from), it.from));
-        near.dedup_by(|one, other| std::ptr::eq(*one, *other));
-        near.retain(|it| !std::ptr::eq(*it, episode));
-
-        // Add their faults after the episode's own.
-        let own = self.others.clone();
-        for other in &near {
-            let Verdict { causes, others, .. } = Verdict::of(history, other);
-            self.others.extend(causes.into_iter().chain(others));
-        }
-        self.join_cuts(&history.members);
-        self.remove_repeats();
-        self.others.sort_by_cached_key(|fault| (!own.contains(fault), fault.at));
+        let near = episodes_near(history, episodes, episode, until_now);
+        self.add_faults_of(history, &near);
         self.settle_remedies(history, episode);
-        self.causes.iter_mut().for_each(|fault| name_running_jobs(fault, history, episode));
+        for fault in &mut self.causes {
+            fault.signs.extend(running_jobs(fault, history, episode));
+        }
 
         let incidents = [episode].into_iter().chain(near).flat_map(|it| &it.incidents);
-        let mut maintenance =
-            history.members.maintenance(from, if until_now { history.span().1 } else { until });
-        maintenance.drain(..maintenance.len().saturating_sub(NEAR_MAX / 2));
+        let dropped = incidents.filter_map(|it| DroppedWork::of(history, it)).take(LISTED_MAX);
+
+        // Keep the operators' newest changes.
+        let (from, until) = window_around(episode);
+        let changes_until = if until_now { history.span().1 } else { until };
+        let mut maintenance = history.members.maintenance(from, changes_until);
+        maintenance.drain(..maintenance.len().saturating_sub(LISTED_MAX));
+
         Surroundings {
-            dropped: incidents
-                .filter_map(|it| DroppedWork::of(history, it))
-                .take(NEAR_MAX / 2)
-                .collect(),
+            dropped: dropped.collect(),
             idle_jobs: idle_jobs(history, episode),
             pause: pauses::costly(history, from, until).max(),
             maintenance,
         }
     }
 
-    /// Reports the repeated breaks of a link as one fault, whether or not that is the cause.
-    fn join_cuts(&mut self, members: &Members) {
-        if let Some(first) = self.causes.iter_mut().find(|fault| is_cut(fault)) {
-            join_breaks(first, &mut self.others, members);
-            return;
+    /// Adds the faults of `episodes` to `others`, after this verdict's own.
+    fn add_faults_of(&mut self, history: &History, episodes: &[&Episode<'_>]) {
+        let own = self.others.clone();
+        for episode in episodes {
+            let Verdict { causes, others, .. } = Verdict::of(history, episode);
+            self.others.extend(causes.into_iter().chain(others));
         }
 
-        // Other faults can divide one long cut into several episodes. So the breaks around another
-        // cause are joined only if something else points to a flapping link too.
-        let may_flap = self.causes.iter().any(|it| it.candidates().contains(&Cause::FlappingLink));
-        let is_break = |it: &Fault| it.cause == Cause::FlappingLink || (may_flap && is_cut(it));
-        if let Some(at) = self.others.iter().position(is_break) {
-            let mut first = self.others.remove(at);
-            join_breaks(&mut first, &mut self.others, members);
-            self.others.insert(at.min(self.others.len()), first);
-        }
+        self.join_cuts(&history.members);
+        self.remove_repeats();
+        self.others.sort_by_cached_key(|fault| (!own.contains(fault), fault.at));
     }
 
     fn remove_repeats(&mut self) {
@@ -143,100 +117,48 @@ impl Verdict {
     }
 }
 
-/// Adds the jobs that ran when a leader or its program died, since one of them may have killed it.
-fn name_running_jobs(fault: &mut Fault, history: &History, episode: &Episode<'_>) {
-    let has_died = match &fault.signs[0] {
-        Sign::WorkFailed(runs) => runs.last.has_died && runs.jobs.is_empty(),
-        _ => matches!(fault.cause, Cause::Crash | Cause::RestartLoop),
-    };
-    if !has_died {
-        return;
-    }
-
-    // The jobs that each death has cut off, by the term in which that was recorded.
-    let mut deaths = BTreeMap::<Option<u64>, BTreeSet<&Name>>::new();
-    let mut scheduled = BTreeSet::new();
-    let from = if fault.cause == Cause::RestartLoop { episode.from } else { fault.at };
-    for event in history.during(from.before(REPORT_DELAY), episode.until.after(REPORT_DELAY)) {
-        let Some(attempt) = cut_off_attempt(fault, history, event) else { continue };
-        deaths.entry(event.record.term).or_default().insert(&attempt.job);
-        if attempt.due.is_some() {
-            scheduled.insert(attempt.job.clone());
-        }
-    }
-    if scheduled.is_empty() {
-        return;
-    }
-
-    let mut suspects = BTreeSet::from_iter(deaths.values().flatten().copied());
-    suspects.retain(|job| deaths.len() > 1 && deaths.values().all(|jobs| jobs.contains(job)));
-    let suspects = suspects.into_iter().cloned().collect();
-    fault.signs.push(Sign::JobsRunning { jobs: scheduled.into_iter().collect(), suspects });
-}
-
-/// Returns the attempt that `event` reports, if it ended with a process of the fault's members.
-fn cut_off_attempt<'h>(
-    fault: &Fault,
+/// Returns the other episodes to show with `episode`, the nearest first. `remove_repeats` relies on
+/// that order, because it keeps the first of equal faults.
+fn episodes_near<'e, 'h>(
     history: &History,
-    event: &'h Event,
-) -> Option<&'h JobAttempt> {
-    let Fact::JobAttempt(attempt) = &event.record.fact else { return None };
+    episodes: &'e [Episode<'h>],
+    episode: &Episode<'_>,
+    until_now: bool,
+) -> Vec<&'e Episode<'h>> {
+    let (from, until) = window_around(episode);
+    let mut near: Vec<&Episode<'h>> =
+        episodes.iter().filter(|it| it.from <= until && from <= counted_until(it)).collect();
+    near.retain(|it| !matches!(*it.incidents, [only] if only.is_runoff(history)));
 
-    // A member reports the runs of its dead program, and the next leader those of a dead member.
-    let ran_on = match attempt.ending() {
-        JobOutcome::Interrupted if fault.is_of_work() => event.node(),
-        JobOutcome::Unknown => &history.eras_until(event.at).iter().nth_back(1)?.leader,
-        _ => return None,
-    };
-    fault.members.contains(ran_on).then_some(attempt)
+    // Keep the most severe.
+    near.order_by_key(|it| (Reverse(it.severity), it.distance(episode.from, episode.from)));
+    near.truncate(NEAR_MAX);
+
+    if until_now {
+        near.extend(history.absent.iter().filter_map(|(_, since)| nearest(episodes, *since)));
+    }
+
+    near.order_by_key(|it| (it.distance(episode.from, episode.from), it.from));
+    near.dedup_by(|one, other| std::ptr::eq(*one, *other));
+    near.retain(|it| !std::ptr::eq(*it, episode));
+    near
 }
 
-/// If `REPEATED` or more cuts share a member with the cut `first`, turns it into a flapping link
-/// and removes the rest from `others`.
-fn join_breaks(first: &mut Fault, others: &mut Vec<Fault>, members: &Members) {
-    let mut common = first.members.clone();
-    // An election and a member's report may show the same break, so breaks within one election
-    // timeout count once.
-    let mut breaks = vec![first.at];
-    let timeout = members.timeout(first.at);
-    for other in others.iter().filter(|other| is_cut(other)) {
-        // A member that resumes from a stall during a cut reads old heartbeats, and then loses
-        // its leader once more. That is no new break.
-        let has_woken = other
-            .members
-            .iter()
-            .any(|node| !members.stalls(node, other.at.before(timeout), other.at).is_empty());
-        if !has_woken && common.iter().any(|node| other.members.contains(node)) {
-            common.retain(|node| other.members.contains(node));
-            breaks.push(other.at);
-        }
-    }
-    breaks.sort();
-    breaks.dedup_by(|next, last| next.since(*last) <= timeout);
-    let count = breaks.len();
+fn window_around(episode: &Episode<'_>) -> (Moment, Moment) {
+    (episode.from.before(NEAR), counted_until(episode).after(NEAR))
+}
 
-    // `common` now has the members that every break affected.
-    if count >= REPEATED {
-        let sign = Sign::Flapped { nodes: common.clone(), count };
-        *first = Fault::new(Cause::FlappingLink, &Vec::from_iter(&common), first.at, sign);
-        let shares_member = |it: &Fault| common.iter().any(|node| it.members.contains(node));
-        others.retain(|other| !(is_cut(other) && shares_member(other)));
-    }
-
-    // A link that flaps accounts for the brief losses of contact around it.
-    if first.cause == Cause::FlappingLink {
-        others.retain(|other| !other.candidates().contains(&Cause::FlappingLink));
-    }
+/// A member can be absent for weeks, which would be near everything. So an ongoing episode counts
+/// only at its start, unless the group is without work or a leader.
+fn counted_until(episode: &Episode<'_>) -> Moment {
+    if episode.is_over || episode.is_outage() { episode.until } else { episode.from }
 }
 
 fn may_be_cut(fault: &Fault) -> bool {
-    let links = [Cause::Cut, Cause::OneWayCut, Cause::FlappingLink];
-    let has_candidate = fault.candidates().iter().any(|cause| links.contains(cause));
-    is_cut(fault) || (fault.cause == Cause::Unknown && has_candidate)
-}
-
-fn is_cut(fault: &Fault) -> bool {
-    matches!(fault.cause, Cause::Cut | Cause::OneWayCut | Cause::FlappingLink)
+    match fault.cause {
+        Cause::Unknown => fault.candidates().into_iter().any(Cause::is_cut),
+        cause => cause.is_cut(),
+    }
 }
 
 /// Whether `fault` says nothing that `known` does not.
@@ -244,7 +166,7 @@ fn repeats(fault: &Fault, known: &Fault) -> bool {
     let is_same = match fault.cause {
         // An unexplained fault of a member adds nothing to any other fault of that member.
         Cause::Unknown => !fault.members.is_empty() || known.cause == Cause::Unknown,
-        Cause::Cut => is_cut(known),
+        Cause::Cut => known.cause.is_cut(),
         // A member's second crash is a new fault.
         Cause::Crash => {
             let mut exits = fault.signs.iter().filter(|sign| matches!(sign, Sign::Crashed { .. }));

@@ -10,7 +10,7 @@ use super::fault::{Check, Fault, Remedy};
 use super::lost_steps::{LostStep, lost_steps};
 use super::ranking::Severity;
 use super::sign::Sign;
-use super::stretches::{Blocked, Stretches};
+use super::stretches::{Blocked, Change, Stretches};
 use crate::explain::timeline::{Gap, History, Incident};
 
 #[derive(Debug, Clone, Default)]
@@ -19,7 +19,8 @@ pub(crate) struct Verdict {
     pub(crate) causes: Vec<Fault>,
     /// The faults that are neither the cause nor the trigger.
     pub(crate) others: Vec<Fault>,
-    pub(crate) stretches: Vec<Blocked>, // The parts of the gap, each with what blocked the work.
+    /// The parts of the gap, each with what blocked the work.
+    pub(crate) stretches: Vec<Blocked>,
     /// The faults that the stretches refer to.
     pub(crate) faults: Vec<Fault>,
     /// The election or member fault that shows the cause best.
@@ -60,7 +61,7 @@ impl Verdict {
     /// Picks the cause and the trigger from the faults behind the stretches of `gap`.
     fn choose(history: &History, episode: &Episode<'_>, gap: &Gap) -> Verdict {
         // `all` has the stretches, and `changes` the diagnosed leader changes. Both refer to
-        // `faults` by index, as do `cause`, `first` and `trigger` below.
+        // `faults` by index, as do `cause` and `trigger` below.
         let Stretches { all, faults, changes, .. } = Stretches::of(history, episode, gap);
         let momentary = changes.first().map(|change| change.closing);
         let Some(cause) = main_fault(&all, &faults, !episode.is_over).or(momentary) else {
@@ -70,18 +71,7 @@ impl Verdict {
             );
         };
 
-        // The trigger is the first fault. One that opened a leader change at once has no stretch.
-        let first = all
-            .iter()
-            .filter_map(|stretch| stretch.fault)
-            .find(|at| faults[*at].cause != Cause::ColdStart);
-        let change = changes.first().filter(|change| Some(change.closing) == first);
-        let opening =
-            change.map(|it| it.opening).filter(|at| faults[*at].cause != Cause::ColdStart);
-        let trigger = opening.or(first).filter(|at| {
-            faults[cause].cause != Cause::ColdStart && is_trigger(&faults[*at], &faults[cause])
-        });
-
+        let trigger = trigger(&all, &faults, &changes, &faults[cause]);
         let chosen = Vec::from_iter([cause].into_iter().chain(trigger));
         let others = (0..faults.len()).filter(|at| !chosen.contains(at));
         let change = changes.iter().find(|change| change.closing == cause).or(changes.first());
@@ -133,20 +123,61 @@ fn main_fault(stretches: &[Blocked], faults: &[Fault], is_open: bool) -> Option<
     // in the shutdown of a group that was already failing.
     let last = stretches.last().and_then(|stretch| stretch.fault);
     if is_open
-        && last
-            .is_some_and(|at| !faults[at].is_routine() && by_cause[&faults[at].cause] >= OUTAGE_MIN)
+        && let Some(at) = last
+        && !faults[at].is_routine()
+        && by_cause[&faults[at].cause] >= OUTAGE_MIN
     {
         return last;
     }
 
-    // A start, or the moment that a handover takes, does not outweigh a fault.
-    let weight = |at: &usize| {
-        let Fault { cause, .. } = faults[*at];
-        let is_minor =
-            cause == Cause::ColdStart || (cause == Cause::Planned && by_cause[&cause] < OUTAGE_MIN);
-        (!is_minor, cause != Cause::ColdStart, by_cause[&cause], by_fault[at])
-    };
-    by_fault.keys().copied().max_by_key(weight)
+    let heaviest = by_fault.into_iter().max_by_key(|(at, lasted)| {
+        let cause = faults[*at].cause;
+        (Weight::of(cause, by_cause[&cause]), by_cause[&cause], *lasted)
+    });
+    heaviest.map(|(at, _)| at)
+}
+
+/// The rank of a cause, which counts before its duration. A start, or the moment that a handover
+/// takes, does not outweigh a fault.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum Weight {
+    Start,
+    BriefHandover,
+    Fault,
+}
+
+impl Weight {
+    fn of(cause: Cause, lasted: Duration) -> Weight {
+        match cause {
+            Cause::ColdStart => Weight::Start,
+            Cause::Planned if lasted < OUTAGE_MIN => Weight::BriefHandover,
+            _ => Weight::Fault,
+        }
+    }
+}
+
+/// Returns the index of the gap's first fault, if it is to be named beside `cause`. A cold start
+/// neither has a trigger nor is one.
+fn trigger(
+    stretches: &[Blocked],
+    faults: &[Fault],
+    changes: &[Change<'_>],
+    cause: &Fault,
+) -> Option<usize> {
+    if cause.cause == Cause::ColdStart {
+        return None;
+    }
+    let mut blocking = stretches.iter().filter_map(|stretch| stretch.fault);
+    let mut first = blocking.find(|at| faults[*at].cause != Cause::ColdStart)?;
+
+    // A fault that opened a leader change has no stretch if an obstacle took over at once.
+    if let Some(change) = changes.first()
+        && change.closing == first
+        && faults[change.opening].cause != Cause::ColdStart
+    {
+        first = change.opening;
+    }
+    is_trigger(&faults[first], cause).then_some(first)
 }
 
 /// Whether the gap's first fault differs enough from its cause to be named too: it is of another

@@ -20,29 +20,42 @@ const PROGRAM_NOT_FOUND: &str = "exit status 127";
 impl History {
     /// Whether the gap's failures go on at the end of the evidence. A single one does not count.
     pub(crate) fn is_failing(&self, gap: &Gap) -> bool {
-        let longest_retry = gap.failures.iter().skip(1).map(|(_, run)| run.lasted()).max();
-        let lasted = self.span().1.since(gap.until);
+        let retries = gap.failures.iter().skip(1);
+        let Some(longest_retry) = retries.map(|(_, run)| run.lasted()).max() else { return false };
 
-        // If the gap is open, another retry may still follow its backoff. If the work runs again,
-        // it has not recovered until it has clearly outlasted the longest failed retry.
-        let goes_on = |longest: Duration| match gap.failures.last().filter(|_| gap.after.is_none())
-        {
-            Some((_, run)) => self.span().1.since(run.until) <= BACKOFF_MAX + PASSING + longest,
-            None => lasted <= longest.saturating_mul(2) + PASSING,
-        };
         // A job's success is recorded and ends its gap, so no time limit is needed.
         if gap.failures.iter().rev().take(2).any(|(_, run)| run.job.is_some()) {
-            return longest_retry.is_some()
-                && gap.after.is_none()
-                && self.work.last().is_some_and(|it| it.work == Work::Unproven);
+            let is_unproven = self.work.last().is_some_and(|it| it.work == Work::Unproven);
+            return gap.after.is_none() && is_unproven;
         }
-        longest_retry.is_some_and(goes_on) && !self.is_stopped()
+        if self.is_stopped() {
+            return false;
+        }
+
+        let now = self.span().1;
+        match gap.failures.last() {
+            // While the gap is open, another retry may still follow its backoff.
+            Some((_, last)) if gap.after.is_none() => {
+                now.since(last.until) <= BACKOFF_MAX + PASSING + longest_retry
+            }
+            // Work that runs again has recovered once it clearly outlasts the longest failed retry.
+            _ => now.since(gap.until) <= longest_retry.saturating_mul(2) + PASSING,
+        }
     }
 }
 
-/// Sums up the stalls of a gap if `of_stalls`, and otherwise its other failures.
-pub(crate) fn failures_of(history: &History, gap: &Gap, of_stalls: bool) -> Option<Fault> {
-    let failures = gap.failures.iter().filter(|(_, run)| (run.end == End::Stalled) == of_stalls);
+/// Sums up the failures of a gap, except its stalls.
+pub(super) fn errors_of(history: &History, gap: &Gap) -> Option<Fault> {
+    sum_up(history, gap, |run| run.end != End::Stalled)
+}
+
+/// Sums up the stalls of a gap.
+pub(super) fn stalls_of(history: &History, gap: &Gap) -> Option<Fault> {
+    sum_up(history, gap, |run| run.end == End::Stalled)
+}
+
+fn sum_up(history: &History, gap: &Gap, is_wanted: fn(&Run) -> bool) -> Option<Fault> {
+    let failures = gap.failures.iter().filter(|(_, run)| is_wanted(run));
     let failures: Vec<_> = failures.map(|(era, run)| (&history.eras()[*era].leader, run)).collect();
     fault_of_runs(&failures, failures.len() > 1 && history.may_lack_failures(gap))
 }
@@ -72,7 +85,6 @@ pub(crate) fn idleness(
     let standby = history.members.standby(&leader, at);
 
     let finished = last_run(history, at).filter(|(_, run)| run.end == End::Finished);
-
     let reports_finish =
         era.runs.idle.iter().any(|(at, has_finished)| *has_finished && (from..=until).contains(at));
     if standby.is_none() && (reports_finish || finished.is_some()) {
@@ -111,18 +123,11 @@ pub(crate) fn last_run(history: &History, at: Moment) -> Option<(&Era, &Run)> {
 /// Sums up failed runs, each with its member, as one fault; `None` if there are none. `is_partial`:
 /// further failures may be missing from the records.
 pub(crate) fn fault_of_runs(failures: &[(&Name, &Run)], is_partial: bool) -> Option<Fault> {
-    let ((_, first), (_, last)) = (failures.first()?, failures.last()?);
+    let (_, first) = failures.first()?;
+    let (_, last) = failures.last()?;
     let nodes = Vec::from_iter(failures.iter().map(|(node, _)| *node).collect::<BTreeSet<_>>());
 
-    let mut errors = Vec::new();
-    for (_, run) in failures.iter().rev() {
-        if let End::Failed(error) = &run.end
-            && errors.len() < QUOTED_MAX
-            && !errors.contains(error)
-        {
-            errors.push(error.clone());
-        }
-    }
+    let errors = distinct_errors(failures);
     let has_stalled = failures.iter().any(|(_, run)| run.end == End::Stalled);
     let is_not_found = errors.iter().any(|error| &**error == PROGRAM_NOT_FOUND);
     let is_killed = failures.iter().all(|(_, run)| run.has_died);
@@ -156,4 +161,18 @@ pub(crate) fn fault_of_runs(failures: &[(&Name, &Run)], is_partial: bool) -> Opt
         Cause::WorkFailed if is_killed => fault.with_remedy(Remedy::FindKiller),
         _ => fault,
     })
+}
+
+/// Returns up to `QUOTED_MAX` distinct errors, the newest first.
+fn distinct_errors(failures: &[(&Name, &Run)]) -> Vec<Box<str>> {
+    let mut errors = Vec::new();
+    for (_, run) in failures.iter().rev() {
+        if let End::Failed(error) = &run.end
+            && errors.len() < QUOTED_MAX
+            && !errors.contains(error)
+        {
+            errors.push(error.clone());
+        }
+    }
+    errors
 }

@@ -49,54 +49,48 @@ pub(crate) struct Refusal {
     pub(crate) has_beginning: bool,
 }
 
+/// The beginning of a state.
+#[derive(Clone, Copy)]
+struct Onset {
+    at: Moment,
+    /// False if the state began before `at`.
+    is_exact: bool,
+}
+
 impl WorkStatus {
     pub(crate) fn of(history: &History) -> WorkStatus {
-        let (end, gap) = (history.span().1, history.gaps.last()); // The latest time without work.
+        let end = history.span().1;
+        let gap = history.gaps.last();
 
         // The work runs if the current leader's last run has no recorded end, and was seen for as
         // long as that leader is known to have led.
         let era = history.eras().last().filter(|era| era.until.is_none() && era.runs.is_open());
         let run =
             era.and_then(|era| era.runs.all.last().filter(|run| run.until >= era.led_until()));
-        let node = era.filter(|_| run.is_some()).map(|era| era.leader.clone());
-
-        // `began` has the values of `since` and `has_beginning`. Repeated failures come first,
-        // because a retry may be running at the moment.
-        let (state, began) = match (gap, run) {
-            (Some(gap), _) if history.is_failing(gap) => {
-                (WorkState::Failing, Some((gap.from, true)))
-            }
-            (Some(gap), Some(run)) if has_recovered_within(gap, run) => {
-                (WorkState::Running, Some((gap.until, true)))
-            }
-            (_, Some(run)) => (WorkState::Running, Some((run.from, run.has_start))),
-            (Some(gap), None) if gap.after.is_none() && is_proven(history, gap) => {
-                (WorkState::Absent, Some(absent_since(history, gap)))
-            }
-            (_, None) if history.is_stopped() && history.silent().is_empty() => {
-                (WorkState::Absent, Some((end, false)))
-            }
-            _ => (WorkState::Unknown, None),
-        };
+        let (state, onset) = state_and_onset(history, gap, run);
 
         // A leader asks its work to stop by revoking its permission to act.
-        let stop_request =
-            era.and_then(|era| era.revoked.as_ref()).filter(|_| state == WorkState::Running);
-        let has_returned = |gap: &Gap| gap.failures.iter().all(|(_, run)| run.end == End::Returned);
-        let failing = if state == WorkState::Failing { gap } else { None };
+        let mut stopping = None;
+        if state == WorkState::Running
+            && let Some(era) = era
+            && let Some((at, _)) = era.revoked
+        {
+            stopping = Some((at, end.since(at)));
+        }
 
+        let failures = gap.map_or(&[][..], |gap| &gap.failures);
         WorkStatus {
-            stopping: stop_request.map(|(at, _)| (*at, end.since(*at))),
+            state,
+            node: run.and(era).map(|era| era.leader.clone()),
+            since: onset.map(|onset| onset.at),
+            has_beginning: onset.is_some_and(|onset| onset.is_exact),
+            lasted: onset.map_or(Duration::ZERO, |onset| end.since(onset.at)),
+            failures: if state == WorkState::Failing { failures.len() } else { 0 },
+            has_returned: gap.is_some() && failures.iter().all(|(_, run)| run.end == End::Returned),
+            is_partial: gap.is_some_and(|gap| history.may_lack_failures(gap)),
+            stopping,
             progress_ago: run.and_then(|run| run.progress).map(|(_, last)| end.since(last)),
             refusal: Refusal::of(history),
-            state,
-            node,
-            since: began.map(|(since, _)| since),
-            has_beginning: began.is_some_and(|(_, has_beginning)| has_beginning),
-            lasted: began.map_or(Duration::ZERO, |(since, _)| end.since(since)),
-            failures: failing.map_or(0, |gap| gap.failures.len()),
-            has_returned: gap.is_some_and(has_returned),
-            is_partial: gap.is_some_and(|gap| history.may_lack_failures(gap)),
         }
     }
 
@@ -113,19 +107,52 @@ impl Refusal {
     fn of(history: &History) -> Option<Refusal> {
         let era = history.eras().last().filter(|era| era.until.is_none())?;
         let serving = history.servings.last().filter(|it| it.from >= era.since)?;
-        let gap = history.gaps.last().filter(|gap| gap.after.is_none());
-        let (since, has_beginning) =
-            gap.map_or((serving.from, true), |gap| absent_since(history, gap));
+        if serving.state == RequestsState::Admitted {
+            return None;
+        }
 
-        let is_refusing = serving.state != RequestsState::Admitted;
-        is_refusing.then(|| Refusal { serving: serving.clone(), since, has_beginning })
+        let onset = match history.gaps.last() {
+            Some(gap) if gap.after.is_none() => absent_since(history, gap),
+            _ => Onset::exactly(serving.from),
+        };
+        Some(Refusal { serving: serving.clone(), since: onset.at, has_beginning: onset.is_exact })
     }
+}
+
+impl Onset {
+    fn exactly(at: Moment) -> Onset {
+        Onset { at, is_exact: true }
+    }
+}
+
+/// Judges the work by the latest `gap`, and by the `run` that is still going on.
+fn state_and_onset(
+    history: &History,
+    gap: Option<&Gap>,
+    run: Option<&Run>,
+) -> (WorkState, Option<Onset>) {
+    let (state, onset) = match (gap, run) {
+        // Repeated failures come first, because a retry may be running at the moment.
+        (Some(gap), _) if history.is_failing(gap) => (WorkState::Failing, Onset::exactly(gap.from)),
+        (Some(gap), Some(run)) if has_recovered_within(gap, run) => {
+            (WorkState::Running, Onset::exactly(gap.until))
+        }
+        (_, Some(run)) => (WorkState::Running, Onset { at: run.from, is_exact: run.has_start }),
+        (Some(gap), None) if gap.after.is_none() && is_proven(history, gap) => {
+            (WorkState::Absent, absent_since(history, gap))
+        }
+        (_, None) if history.is_stopped() && history.silent().is_empty() => {
+            (WorkState::Absent, Onset { at: history.span().1, is_exact: false })
+        }
+        _ => return (WorkState::Unknown, None),
+    };
+    (state, Some(onset))
 }
 
 /// Whether all jobs failed, and then worked again, during this one run of their scheduler.
 fn has_recovered_within(gap: &Gap, run: &Run) -> bool {
-    let is_within = |(_, failed): &(usize, Run)| failed.job.is_some() && failed.until > run.from;
-    gap.job.is_none() && gap.after.is_some() && gap.failures.last().is_some_and(is_within)
+    let Some((_, failed)) = gap.failures.last() else { return false };
+    gap.job.is_none() && gap.after.is_some() && failed.job.is_some() && failed.until > run.from
 }
 
 /// Whether the records prove that no work ran. A gap can also come from missing records.
@@ -133,11 +160,11 @@ fn is_proven(history: &History, gap: &Gap) -> bool {
     !gap.downtime_min.is_zero() || !gap.failures.is_empty() || history.is_stopped()
 }
 
-/// Returns since when no work has run, and whether it is known to have run until then. A gap can
-/// join failures between which the work ran for a while.
-fn absent_since(history: &History, gap: &Gap) -> (Moment, bool) {
+/// Returns since when no work has run. A gap can join failures between which the work ran for a
+/// while.
+fn absent_since(history: &History, gap: &Gap) -> Onset {
     match history.work.iter().rfind(|stretch| stretch.work == Work::Running) {
-        Some(last) if last.until > gap.from => (last.until, true),
-        _ => (gap.from, gap.before == Some(Work::Running)),
+        Some(last) if last.until > gap.from => Onset::exactly(last.until),
+        _ => Onset { at: gap.from, is_exact: gap.before == Some(Work::Running) },
     }
 }

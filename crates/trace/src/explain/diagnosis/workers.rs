@@ -36,11 +36,14 @@ impl WorkerStates {
             let silent_until =
                 if records.keys().next_back() == Some(&last) { end.max(at) } else { at };
             let is_current = at == last || silent_until.since(last) <= interval.saturating_mul(2);
-            let parse = |status: &Option<Name>| AgentState::parse(status.as_ref()?);
-            let past = records.range(..=at).filter_map(|(at, (it, _))| Some((*at, parse(it)?)));
+
+            let past = records
+                .range(..=at)
+                .filter_map(|(at, (it, _))| Some((*at, state_in(it.as_ref())?)));
             let mut history: StateHistory = past.collect();
             history.dedup_by(|next, before| next.1 == before.1);
-            let state = parse(status).filter(|_| is_current);
+
+            let state = if is_current { state_in(status.as_ref()) } else { None };
             let worker = WorkerState { name: name.clone(), state, last, history };
             by_agent.entry(name).or_default().push((instance, worker));
         }
@@ -60,16 +63,21 @@ impl WorkerStates {
     }
 }
 
+fn state_in(status: Option<&Name>) -> Option<AgentState> {
+    AgentState::parse(status?)
+}
+
 /// The instances of one agent that run, or else the one that ran last.
 fn running(mut instances: Vec<(&Name, WorkerState)>) -> Vec<WorkerState> {
     instances.order_by_key(|(_, worker)| (worker.state.is_some(), worker.last));
     let count = instances.iter().filter(|(_, worker)| worker.state.is_some()).count();
-    let named = |(instance, worker): (&Name, WorkerState)| match count {
-        0 | 1 => worker,
-        _ => {
-            let name = format!("{}#{:.6}", &*worker.name, &**instance);
-            WorkerState { name: name.as_str().into(), ..worker }
+
+    let mut workers = Vec::new();
+    for (instance, mut worker) in instances.into_iter().rev().take(count.max(1)) {
+        if count > 1 {
+            worker.name = format!("{}#{:.6}", &*worker.name, &**instance).as_str().into();
         }
-    };
-    instances.into_iter().rev().take(count.max(1)).map(named).collect()
+        workers.push(worker);
+    }
+    workers
 }
