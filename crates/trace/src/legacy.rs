@@ -11,7 +11,7 @@ mod inference;
 use std::time::Duration;
 
 pub(crate) use self::inference::{
-    UNDATED_LOSS_REASON, application_fault, handover_reason, is_same_process,
+    QUORUM_LOST, UNDATED_LOSS_REASON, application_fault, handover_reason, is_same_process,
     lacks_progress, lacks_work_conditions, may_hide_lapse, records_lapse_as_request,
     starts_process_without_id, transfers_only_as_planned, willingness_reason,
 };

@@ -10,6 +10,7 @@ use hustings::status::JobReason;
 pub(crate) const UNDATED_LOSS_REASON: JobReason = JobReason::Overrun;
 
 // The codes that the old releases wrote, whatever a later one calls them.
+pub(crate) const QUORUM_LOST: &str = "quorum_lost"; // Now `lease_lapsed`.
 const IDLE: &str = "idle";
 const REQUEST: &str = "request";
 

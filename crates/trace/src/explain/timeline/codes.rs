@@ -1,29 +1,44 @@
 //! Parses the codes in journals and spans that the diagnosis uses. The member's enums define them.
+//!
+//! Each variant takes its code from the library's enum, so a rename there fails to compile here. A
+//! literal is a code of the reader's own, or one that the library does not offer as a constant.
 
-use crate::{Name, SignOfLife};
+use crate::{Name, SignOfLife, legacy};
+use hustings::event::{
+    self, Alarm, LeadershipEnd, LossOfLeader, Outcome, Revocation, TransferCause,
+};
+use hustings::internal::codes::StopCode;
 use hustings::internal::conditions::ConditionKind;
+use hustings::message::{self, HandoverReason, Willingness};
+use hustings::status::{self, JobAction, JobReason, RequestsCode, WaitCode};
 
 /// Declares enums of codes. `Other` keeps a code that no rule needs, or that a later release adds.
 macro_rules! codes {
-    ($($(#[$doc:meta])* $vis:vis enum $name:ident { $($variant:ident = $code:literal,)* })*) => {$(
+    ($(
+        $(#[$doc:meta])*
+        $vis:vis enum $name:ident { $($(#[$variant_doc:meta])* $variant:ident = $code:expr,)* }
+    )*) => {$(
         $(#[$doc])*
         #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
         $vis enum $name {
-            $($variant,)*
+            $($(#[$variant_doc])* $variant,)*
             Other(Name),
         }
 
         impl $name {
+            #[expect(non_upper_case_globals, reason = "each constant is named after its variant")]
             $vis fn of(code: &Name) -> $name {
+                // A constant can be a pattern, so this compiles like a match on literals.
+                $(const $variant: &str = $code;)*
                 match &**code {
-                    $($code => $name::$variant,)*
+                    $($variant => $name::$variant,)*
                     _ => $name::Other(code.clone()),
                 }
             }
 
             $vis fn code(&self) -> &str {
                 match self {
-                    $($name::$variant => $code,)*
+                    $($name::$variant => const { $code },)*
                     $name::Other(code) => code,
                 }
             }
@@ -34,137 +49,158 @@ macro_rules! codes {
 codes! {
     /// Why a leader stopped its work, handed over or stepped down, or a member stopped or idles.
     pub(crate) enum Reason {
-        Api = "api", // A transfer for the user, a failback or a removal.
-        Balance = "balance",
-        CommitStalled = "commit_stalled",
-        Drain = "drain", // A handover, because the leader is being drained.
+        /// A transfer for the user, a failback or a removal.
+        Api = TransferCause::Api.code(),
+        Balance = HandoverReason::Balance.code(),
+        CommitStalled = HandoverReason::CommitStalled.code(),
+        /// A handover, because the leader is being drained.
+        Drain = HandoverReason::Drain.code(),
         DrainLimit = "drain_limit",
-        Drained = "drained", // The state of a member after a drain.
-        Dropped = "dropped", // The application dropped its last handle.
-        Error = "error",
-        Failback = "failback",
-        Failure = "failure", // A handover, because the work failed.
-        Finished = "finished",
-        HigherTerm = "higher_term",
-        Idle = "idle",
-        LeaseLapsed = "lease_lapsed",
-        Paused = "paused",
-        QuorumLost = "quorum_lost",
-        Released = "released",
-        Removal = "removal", // A handover before the leader is removed.
-        Removed = "removed", // The node is no longer a member.
-        Request = "request",
-        Resigned = "resigned",
-        Resigning = "resigning", // The work is stopped, so that the leader can resign.
-        Shutdown = "shutdown",
-        Storage = "storage",
-        StorageStalled = "storage_stalled",
-        Transferred = "transferred",
-        Unfit = "unfit",
-        Witness = "witness",
-        WorkEnded = "work_ended",
-        WorkFailed = "work_failed", // The member stopped, because its work gave up.
-        WorkStalled = "work_stalled",
+        /// The state of a member after a drain.
+        Drained = Willingness::Drained.code(),
+        /// The application dropped its last handle.
+        Dropped = StopCode::Dropped.code(),
+        Error = StopCode::Error.code(),
+        Failback = HandoverReason::Failback.code(),
+        /// A handover, because the work failed.
+        Failure = HandoverReason::Failure.code(),
+        Finished = HandoverReason::Finished.code(),
+        HigherTerm = LeadershipEnd::HigherTerm.code(),
+        Idle = HandoverReason::Idle.code(),
+        LeaseLapsed = LeadershipEnd::LeaseLapsed.code(),
+        Paused = LeadershipEnd::Paused.code(),
+        QuorumLost = legacy::QUORUM_LOST,
+        Released = HandoverReason::Released.code(),
+        /// A handover before the leader is removed.
+        Removal = HandoverReason::Removal.code(),
+        /// The node is no longer a member.
+        Removed = StopCode::Removed.code(),
+        Request = HandoverReason::Request.code(),
+        Resigned = LeadershipEnd::Resigned.code(),
+        /// The work is stopped, so that the leader can resign.
+        Resigning = Revocation::Resigning.code(),
+        Shutdown = HandoverReason::Shutdown.code(),
+        Storage = HandoverReason::Storage.code(),
+        StorageStalled = LeadershipEnd::StorageStalled.code(),
+        Transferred = LeadershipEnd::Transferred.code(),
+        Unfit = HandoverReason::Unfit.code(),
+        Witness = Willingness::Witness.code(),
+        WorkEnded = StopCode::WorkEnded.code(),
+        /// The member stopped, because its work gave up.
+        WorkFailed = StopCode::WorkFailed.code(),
+        WorkStalled = Revocation::WorkStalled.code(),
     }
 
     /// The reason why a member gave up its leader, or campaigned.
     pub(crate) enum Trigger {
-        ConnectionLost = "connection_lost",
-        LeaderResigned = "leader_resigned", // Why a member campaigned.
-        Manual = "manual",
-        Resigned = "resigned", // Why a member gave up its leader.
-        Timeout = "timeout",
-        Transfer = "transfer",
+        ConnectionLost = event::Trigger::ConnectionLost.code(),
+        /// Why a member campaigned.
+        LeaderResigned = event::Trigger::LeaderResigned.code(),
+        Manual = event::Trigger::Manual.code(),
+        /// Why a member gave up its leader.
+        Resigned = LossOfLeader::Resigned.code(),
+        Timeout = LossOfLeader::Timeout.code(),
+        Transfer = event::Trigger::Transfer.code(),
     }
 
     /// The end of one candidate's election.
     pub(crate) enum ElectionOutcome {
-        Cancelled = "cancelled",
-        HigherTerm = "higher_term",
-        Lost = "lost",
-        NotEstablished = "not_established",
-        SplitVote = "split_vote",
-        Superseded = "superseded",
-        VotesLate = "votes_late",
-        Won = "won",
+        Cancelled = Outcome::Cancelled.code(),
+        HigherTerm = Outcome::HigherTerm.code(),
+        Lost = Outcome::Lost.code(),
+        NotEstablished = Outcome::NotEstablished.code(),
+        SplitVote = Outcome::SplitVote.code(),
+        Superseded = Outcome::Superseded.code(),
+        VotesLate = Outcome::VotesLate.code(),
+        Won = Outcome::Won.code(),
     }
 
     /// The end of one attempt of a job, or the reason for that or for a lost run.
     pub(crate) enum JobOutcome {
-        Cancelled = "cancelled",
-        Crashed = "crashed",
-        Delayed = "delayed",
-        Overrun = "overrun",
-        Failed = "failed",
-        Interrupted = "interrupted",
+        Cancelled = JobReason::Cancelled.code(),
+        Crashed = JobReason::Crashed.code(),
+        Delayed = JobReason::Delayed.code(),
+        Overrun = JobReason::Overrun.code(),
+        Failed = status::JobOutcome::Failed.code(),
+        Interrupted = status::JobOutcome::Interrupted.code(),
         Missed = "missed",
-        Paused = "paused",
-        PlannedStop = "planned_stop",
-        Stopped = "stopped",
-        Succeeded = "succeeded",
-        TimedOut = "timed_out",
-        Unknown = "unknown",
+        Paused = JobReason::Paused.code(),
+        PlannedStop = JobReason::PlannedStop.code(),
+        Stopped = status::JobOutcome::Stopped.code(),
+        Succeeded = status::JobOutcome::Succeeded.code(),
+        TimedOut = status::JobOutcome::TimedOut.code(),
+        Unknown = status::JobOutcome::Unknown.code(),
     }
 
     /// An operator's order about a job.
     pub(crate) enum OrderAction {
-        Cancel = "cancel",
-        Pause = "pause",
-        Resume = "resume",
-        Retry = "retry",
+        Cancel = JobAction::Cancel.code(),
+        Pause = JobAction::Pause.code(),
+        Resume = JobAction::Resume.code(),
+        Retry = JobAction::Retry.code(),
     }
 
     /// Whether a leader admits requests, and if not, why.
     pub(crate) enum RequestsState {
-        Admitted = "admitted",
-        CheckFailing = "check_failing",
-        CheckFlapping = "check_flapping", // Requests were admitted at unknown times.
-        Ended = "ended",
-        Paused = "paused",
-        SettingUp = "setting_up",
-        Starting = "starting",
-        Stopping = "stopping",
+        Admitted = RequestsCode::Admitted.code(),
+        CheckFailing = RequestsCode::CheckFailing.code(),
+        /// Requests were admitted at unknown times.
+        CheckFlapping = RequestsCode::CheckFlapping.code(),
+        Ended = RequestsCode::Ended.code(),
+        Paused = RequestsCode::Paused.code(),
+        SettingUp = RequestsCode::SettingUp.code(),
+        Starting = RequestsCode::Starting.code(),
+        Stopping = RequestsCode::Stopping.code(),
     }
 
     /// What a job waits for.
     pub(crate) enum Wait {
-        Nothing = "nothing",
-        Turn = "turn",
+        Nothing = WaitCode::Nothing.code(),
+        Turn = WaitCode::Turn.code(),
     }
 
     /// An alarm, a condition, or the reason why a member did not reach a peer.
     pub(crate) enum Problem {
-        Amnesiac = "amnesiac",
-        NotAVoter = "not_a_voter",
-        AnsweredByAnother = "answered_by_another", // The wrong member replied to a call.
+        Amnesiac = Alarm::Amnesiac.code(),
+        NotAVoter = message::Reason::NotAVoter.code(),
+        /// The wrong member replied to a call.
+        AnsweredByAnother = "answered_by_another",
         ClusterExists = "cluster_exists",
         Closed = "connection_closed",
         Refused = "connection_refused",
-        DifferentTiming = "different_timing",
-        DiskAdmissionImpossible = "disk_admission_impossible",
-        DuplicateNode = "duplicate_node",
+        DifferentTiming = Alarm::DifferentTiming.code(),
+        DiskAdmissionImpossible = Alarm::DiskAdmissionImpossible.code(),
+        DuplicateNode = Alarm::DuplicateNode.code(),
         MalformedReply = "malformed_reply",
-        Misaddressed = "misaddressed", // A request for another member arrived.
+        /// A request for another member arrived.
+        Misaddressed = Alarm::Misaddressed.code(),
         NoAddress = "no_address",
         NoRoute = "no_route",
         NoSuchGroup = "no_such_group",
-        NotAMember = "not_a_member",
-        OtherBootstrap = "other_bootstrap",
-        OtherCluster = "other_cluster", // A condition, or a reply from another cluster.
-        Outlived = "outlived", // A node runs on an outdated copy of its disk.
-        Silent = "silent", // The peer did not reply in time.
-        StorageError = "storage_error",
+        NotAMember = Alarm::NotAMember.code(),
+        OtherBootstrap = Alarm::OtherBootstrap.code(),
+        /// A condition, or a reply from another cluster.
+        OtherCluster = "other_cluster",
+        /// A node runs on an outdated copy of its disk.
+        Outlived = Alarm::Outlived.code(),
+        /// The peer did not reply in time.
+        Silent = "silent",
+        StorageError = message::Reason::StorageError.code(),
         Tls = "tls",
         TooFar = "too_far",
-        Unanswered = "unanswered", // No failure: the request's span ended before a reply.
-        Unheard = "unheard", // The leader's heartbeats stopped.
+        /// No failure: the request's span ended before a reply.
+        Unanswered = "unanswered",
+        /// The leader's heartbeats stopped.
+        Unheard = "unheard",
         Unreachable = "unreachable",
         Unresolved = "unresolved",
-        UnsupportedVersion = "unsupported_version",
+        UnsupportedVersion = Alarm::UnsupportedVersion.code(),
         Untried = "untried",
         WaitsForMembers = "waits_for_members",
-        WrongAddress = "wrong_address", // The condition for `Misaddressed` calls.
-        WrongCluster = "wrong_cluster", // The alarm for a message from another cluster.
+        /// The condition for `Misaddressed` calls.
+        WrongAddress = "wrong_address",
+        /// The alarm for a message from another cluster.
+        WrongCluster = Alarm::WrongCluster.code(),
     }
 }
 
