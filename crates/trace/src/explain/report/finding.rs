@@ -81,10 +81,16 @@ impl Diagnosis {
         format!("{}: {}", self.headline(), self.support.join("; "))
     }
 
+    /// Returns the summary under `label`, unless the cause is no finding.
+    pub(super) fn line(&self, label: &str) -> Option<String> {
+        self.cause.is_finding().then(|| format!("{label}: {}.", self.summary()))
+    }
+
     /// Returns a headline such as `SLOW DISK of c`.
     #[must_use]
     pub fn headline(&self) -> String {
-        let (who, label) = (list(&self.about), plain(self.cause.code()).to_uppercase());
+        let who = list(&self.about);
+        let label = plain(self.cause.code()).to_uppercase();
         match (self.cause, &*self.about) {
             (Cause::OneWayCut, [from, to]) => format!("ONE-WAY CUT from {from} to {to}"),
             (Cause::Cut, [one]) => format!("{one} CUT OFF"),
