@@ -57,6 +57,7 @@ impl TaskStats {
     }
 
     fn measure(requests: &[&Request], history: Option<&History>) -> TaskStats {
+        // If any trace has a task id, those without one are not counted.
         let has_ids = requests.iter().any(|request| request.task.is_some());
         let tasks: Vec<&Request> =
             requests.iter().copied().filter(|task| task.task.is_some() == has_ids).collect();
@@ -121,6 +122,7 @@ impl TaskStats {
             return;
         }
 
+        // Currencies are not converted, so a price in another one leaves only a lower bound.
         for (currency, spread) in &mut self.cost {
             let same = money.iter().filter(|(other, _)| is_same_currency(currency, other));
             let has_others = same.clone().count() < money.len();
@@ -131,16 +133,18 @@ impl TaskStats {
     /// Counts the `losses` that none of `requests` shows, one for each leadership, as work of
     /// unknown usage. No objective on tokens or cost can count such work as within its limit.
     pub fn add_losses(&mut self, requests: &[&Request], losses: &[&Loss]) {
-        let acts = requests.iter().flat_map(|request| &request.acts);
         let mut counted = BTreeSet::new();
         if self.is_lower_bound() {
+            let acts = requests.iter().flat_map(|request| &request.acts);
             counted.extend(acts.filter(|act| act.shows_loss()).map(|act| &act.election));
         }
 
         for loss in losses {
             if counted.insert(&loss.election) {
                 add_usage(&mut self.tokens, 0.0, true);
-                self.cost.values_mut().for_each(|spread| add_usage(spread, 0.0, true));
+                for spread in self.cost.values_mut() {
+                    add_usage(spread, 0.0, true);
+                }
             }
         }
     }
@@ -260,13 +264,14 @@ fn add_usage<T>(spread: &mut Spread<T>, amount: f64, is_lower_bound: bool) {
 
 /// Whether two spellings, such as `eur` and `€`, name one currency.
 pub(super) fn is_same_currency(one: &str, other: &str) -> bool {
-    fn code(currency: &str) -> &str {
-        match currency.trim() {
-            "€" => "EUR",
-            "$" | "US$" => "USD",
-            "£" => "GBP",
-            code => code,
-        }
+    currency_code(one).eq_ignore_ascii_case(currency_code(other))
+}
+
+fn currency_code(currency: &str) -> &str {
+    match currency.trim() {
+        "€" => "EUR",
+        "$" | "US$" => "USD",
+        "£" => "GBP",
+        code => code,
     }
-    code(one).eq_ignore_ascii_case(code(other))
 }
