@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::words::list;
 use crate::explain::timeline::{
-    Answer, Campaign, End, Era, Interval, IntervalKind, Moment, Problem, Reason, iso, spoken,
+    Answer, Campaign, End, Era, Interval, IntervalKind, Problem, Reason, iso, spoken,
 };
 use crate::{Ballot, plain, printable};
 
@@ -16,9 +16,11 @@ impl Era {
     #[must_use]
     pub fn tenure(&self) -> String {
         let seen = spoken(self.until.unwrap_or(self.led_until()).since(self.since));
-        match self.lasted.filter(|_| !self.has_beginning) {
+        if self.has_beginning {
+            return seen;
+        }
+        match self.lasted {
             Some(lasted) => spoken(lasted),
-            None if self.has_beginning => seen,
             None => format!("at least {seen}"),
         }
     }
@@ -26,39 +28,47 @@ impl Era {
     /// Describes why the leadership ended.
     #[must_use]
     pub fn ending(&self) -> String {
-        match (&self.end, self.until) {
-            (Some(end), _) => match (self.runs.all.last().map(|run| &run.end), &self.handover) {
-                (Some(End::Failed(how)), _) => format!("work failed: {}", printable(how)),
-                (Some(End::Stalled), _) => "work stalled".to_owned(),
-                (_, Some(reason)) if *end != reason.code() => {
-                    format!("{} ({})", plain(end), plain(reason.code()))
-                }
-                _ => plain(end),
-            },
-            (None, Some(_)) => match &self.received_handover {
-                Some((_, true)) => "work stalled".to_owned(),
-                Some((Reason::Failure, _)) => "work failed".to_owned(),
-                Some((reason, _)) => format!("handed over ({})", plain(reason.code())),
-                None if self.is_gone => "process exited".to_owned(),
-                None => "stopped responding".to_owned(),
-            },
-            (None, None) => "still leader at the end of the evidence".to_owned(),
+        if let Some(end) = &self.end {
+            return self.describe_step_down(end);
+        }
+        if self.until.is_none() {
+            return "still leader at the end of the evidence".to_owned();
+        }
+
+        // The leader recorded no end, so only the followers' records show it.
+        match &self.received_handover {
+            Some((_, has_stalled)) if *has_stalled => "work stalled".to_owned(),
+            Some((Reason::Failure, _)) => "work failed".to_owned(),
+            Some((reason, _)) => format!("handed over ({})", plain(reason.code())),
+            None if self.is_gone => "process exited".to_owned(),
+            None => "stopped responding".to_owned(),
+        }
+    }
+
+    /// `end` is the code of the cause that the leader recorded.
+    fn describe_step_down(&self, end: &str) -> String {
+        match (self.runs.all.last().map(|run| &run.end), &self.handover) {
+            (Some(End::Failed(how)), _) => format!("work failed: {}", printable(how)),
+            (Some(End::Stalled), _) => "work stalled".to_owned(),
+            (_, Some(reason)) if end != reason.code() => {
+                format!("{} ({})", plain(end), plain(reason.code()))
+            }
+            _ => plain(end),
         }
     }
 
     /// Returns the JSON representation.
     #[must_use]
     pub fn to_json(&self) -> Value {
-        let at = |moment: Option<Moment>| moment.map(iso);
         json!({
             "term": self.term,
             "leader": &*self.leader,
             "from": iso(self.since),
-            "established": at(self.established),
-            "exclusive": at(self.exclusive),
-            "work_from": at(self.work_began),
-            "work_to": at(self.work_ended),
-            "to": at(self.until),
+            "established": self.established.map(iso),
+            "exclusive": self.exclusive.map(iso),
+            "work_from": self.work_began.map(iso),
+            "work_to": self.work_ended.map(iso),
+            "to": self.until.map(iso),
             "led_until": iso(self.led_until()),
             "end": self.end.as_deref(),
             "handover": self.handover.as_ref().map(Reason::code),

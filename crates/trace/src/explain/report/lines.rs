@@ -46,13 +46,14 @@ pub(super) fn remove_repeated_remedies<'l>(lines: impl Iterator<Item = &'l mut L
 pub(super) fn as_text(lines: &[Line], target: &Target) -> String {
     let mut rows = Vec::new();
     for Line { text, remedy, .. } in lines {
-        let indent = match text.is_empty() {
-            true => 0,
-            false => text.len() - text.trim_start_matches(' ').len() + 2,
-        };
-
-        rows.extend((!text.is_empty()).then(|| text.clone()));
-        rows.extend(remedy.as_ref().map(|it| format!("{:indent$}Do: {}", "", it.text(target))));
+        let mut indent = 0;
+        if !text.is_empty() {
+            indent = text.len() - text.trim_start_matches(' ').len() + 2;
+            rows.push(text.clone());
+        }
+        if let Some(remedy) = remedy {
+            rows.push(format!("{:indent$}Do: {}", "", remedy.text(target)));
+        }
     }
     rows.join("\n")
 }

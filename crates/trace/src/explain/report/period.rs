@@ -56,23 +56,25 @@ impl Period {
         // Beyond the limit are the newest, and at least two to count.
         let diagnosed = if others.len() > DIAGNOSED_MAX + 2 { DIAGNOSED_MAX } else { others.len() };
         for (at, episode) in others.into_iter().enumerate() {
-            if at < diagnosed || Some(episode.from) == newest {
-                // Omit a start or a planned change that cost neither work nor the leader, as when a
-                // follower loses contact in a shutdown of all members.
-                let cause = Verdict::of(history, episode).causes.swap_remove(0);
-                if cause.is_routine() && !episode.is_outage() {
-                    self.count -= 1;
-                    continue;
-                }
-
-                self.incidents.push(Listed {
-                    from: episode.from,
-                    until: episode.is_over.then_some(episode.until),
-                    gap: episode.gap.cloned(),
-                    cost: episode.cost(),
-                    cause,
-                });
+            if at >= diagnosed && Some(episode.from) != newest {
+                continue;
             }
+
+            // Omit a start or a planned change that cost neither work nor the leader, as when a
+            // follower loses contact in a shutdown of all members.
+            let cause = Verdict::of(history, episode).causes.swap_remove(0);
+            if cause.is_routine() && !episode.is_outage() {
+                self.count -= 1;
+                continue;
+            }
+
+            self.incidents.push(Listed {
+                from: episode.from,
+                until: episode.is_over.then_some(episode.until),
+                gap: episode.gap.cloned(),
+                cost: episode.cost(),
+                cause,
+            });
         }
     }
 
@@ -108,8 +110,10 @@ impl Period {
         };
 
         for listed in &self.incidents {
-            let (from, length) = (listed.from.dated(self.until), listed.length(self.until));
-            let (headline, command) = (self.headline(listed), why_at(listed.from, target));
+            let from = listed.from.dated(self.until);
+            let headline = self.headline(listed);
+            let length = listed.length(self.until);
+            let command = why_at(listed.from, target);
             lines.push(format!("  {from}  {headline}: {length}\n    {command}"));
         }
 
@@ -124,8 +128,9 @@ impl Period {
     pub(super) fn lists_as_over(&self, fault: &Fault) -> bool {
         self.incidents.iter().any(|Listed { until, cause, .. }| {
             until.is_some()
-                && (cause.cause, cause.at, &cause.members)
-                    == (fault.cause, fault.at, &fault.members)
+                && cause.cause == fault.cause
+                && cause.at == fault.at
+                && cause.members == fault.members
         })
     }
 
@@ -135,21 +140,8 @@ impl Period {
 
     /// Adds the period and its incidents to the JSON report.
     pub(crate) fn add_to(&self, report: &mut Value, target: &Target) {
-        let one = |listed: &Listed| {
-            let gap = listed.gap.as_ref();
-            json!({
-                "from": iso(listed.from),
-                "to": listed.until.map(iso),
-                "min_s": gap.map(|gap| gap.downtime_min.as_secs_f64()),
-                "max_s": gap.and_then(Gap::proven_downtime_max).map(|most| most.as_secs_f64()),
-                "job": gap.and_then(|gap| gap.job.as_deref()),
-                "cause": listed.cause.cause.code(),
-                "about": listed.cause.members.iter().map(|node| &**node).collect::<Value>(),
-                "command": why_at(listed.from, target),
-            })
-        };
         report["covers"] = json!({ "from": iso(self.from), "to": iso(self.until) });
-        report["incidents"] = self.incidents.iter().map(one).collect();
+        report["incidents"] = self.incidents.iter().map(|listed| listed.to_json(target)).collect();
         report["incidents_omitted"] = (self.count - self.incidents.len()).into();
     }
 }
@@ -161,14 +153,30 @@ pub(super) fn why_at(at: Moment, target: &Target) -> String {
 
 impl Listed {
     fn length(&self, now: Moment) -> String {
-        match (&self.gap, self.until) {
-            (Some(gap), _) => gap.length(),
-            _ if self.cause.cause == Cause::JobLost => self.cause.signs[0].describe(now),
-            _ if !self.cost.is_zero() => format!("no leader for up to {}", spoken(self.cost)),
-            (None, Some(until)) => {
-                format!("a member's fault of {}", spoken(until.since(self.from)))
-            }
-            (None, None) => "a member's fault that is not over".to_owned(),
+        if let Some(gap) = &self.gap {
+            gap.length()
+        } else if self.cause.cause == Cause::JobLost {
+            self.cause.signs[0].describe(now)
+        } else if !self.cost.is_zero() {
+            format!("no leader for up to {}", spoken(self.cost))
+        } else if let Some(until) = self.until {
+            format!("a member's fault of {}", spoken(until.since(self.from)))
+        } else {
+            "a member's fault that is not over".to_owned()
         }
+    }
+
+    fn to_json(&self, target: &Target) -> Value {
+        let gap = self.gap.as_ref();
+        json!({
+            "from": iso(self.from),
+            "to": self.until.map(iso),
+            "min_s": gap.map(|gap| gap.downtime_min.as_secs_f64()),
+            "max_s": gap.and_then(Gap::proven_downtime_max).map(|most| most.as_secs_f64()),
+            "job": gap.and_then(|gap| gap.job.as_deref()),
+            "cause": self.cause.cause.code(),
+            "about": self.cause.members.iter().map(|node| &**node).collect::<Value>(),
+            "command": why_at(self.from, target),
+        })
     }
 }
