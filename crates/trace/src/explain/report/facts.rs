@@ -1,15 +1,18 @@
 //! The tables of `hustings why`: voters, broken links, jobs, changes and kills. They hold only what
 //! the members recorded, and depend on no diagnosis.
 
+mod breaks;
 mod changes;
+mod exits;
 mod jobs;
 mod kills;
 mod links;
 mod voters;
 
-use serde_json::Value;
+use serde_json::{Map, Value};
 
 pub(super) use self::changes::Changes;
+use self::jobs::Jobs;
 use super::lines::{Form, Line};
 use crate::advice::Advice;
 use crate::explain::diagnosis::health::Health;
@@ -50,6 +53,14 @@ struct Row {
     details: Vec<Line>,
 }
 
+/// Words on a member. A short form groups the members by `words`, and omits the times.
+#[derive(Default)]
+struct Remark {
+    words: String,
+    /// The earliest and the latest time of an event whose exact time is unknown.
+    between: Option<(Moment, Moment)>,
+}
+
 impl Facts {
     /// Voters and jobs are as at the end of the evidence. Links and changes cover the time from the
     /// incident's beginning `from` to `until`. The short form has the changes near `focus`.
@@ -60,16 +71,16 @@ impl Facts {
         (from, until): (Moment, Moment),
         focus: (Moment, Moment),
     ) -> Facts {
-        let breaks = links::breaks(history);
-        let (jobs, lost, unnamed_jobs) = jobs::table(history, state, from);
+        let breaks = breaks::find(history);
+        let jobs = Jobs::of(history, state, from);
         Facts {
             voters: voters::table(history, state, &breaks, from),
             links: links::table(history, &breaks, from, until),
             changes: changes.table(history, from, focus),
             kills: kills::table(history, from, until),
-            jobs,
-            lost,
-            unnamed_jobs,
+            jobs: jobs.table(),
+            lost: jobs.summarize_losses(),
+            unnamed_jobs: jobs.unnamed,
         }
     }
 
@@ -82,10 +93,15 @@ impl Facts {
             ("changes", changes),
             ("kills", kills),
         ];
-        let rows = |table: &Table| Value::from_iter(table.rows.iter().map(|row| row.json.clone()));
-        let known = tables.into_iter().filter(|(_, table)| !table.title.is_empty());
-        let unnamed = (!jobs.title.is_empty()).then(|| ("unnamed_jobs", self.unnamed_jobs.into()));
-        known.map(|(key, table)| (key, rows(table))).chain(unnamed).collect()
+
+        let mut json = Map::new();
+        for (key, table) in tables.into_iter().filter(|(_, table)| table.is_known()) {
+            json.insert(key.to_owned(), table.rows.iter().map(|row| row.json.clone()).collect());
+        }
+        if jobs.is_known() {
+            json.insert("unnamed_jobs".to_owned(), self.unnamed_jobs.into());
+        }
+        json.into()
     }
 }
 
@@ -100,8 +116,7 @@ impl Table {
             return self.summary.clone();
         }
 
-        let width = |at: usize| self.rows.iter().map(|row| row.cells[at].chars().count()).max();
-        let widths = Vec::from_iter((0..first.cells.len()).filter_map(width));
+        let widths = Vec::from_iter((0..first.cells.len()).map(|column| self.width(column)));
         let mut lines = vec![Line::new(&self.title)];
         for row in &self.rows {
             let cells = row.cells.iter().zip(&widths);
@@ -111,6 +126,15 @@ impl Table {
         }
         lines
     }
+
+    fn width(&self, column: usize) -> usize {
+        self.rows.iter().map(|row| row.cells[column].chars().count()).max().unwrap_or_default()
+    }
+
+    /// False for the default table, which the JSON omits.
+    fn is_known(&self) -> bool {
+        !self.title.is_empty()
+    }
 }
 
 impl Row {
@@ -119,7 +143,27 @@ impl Row {
     }
 }
 
+impl Remark {
+    fn new(words: impl Into<String>) -> Remark {
+        Remark { words: words.into(), between: None }
+    }
+
+    fn with_times(&self, history: &History) -> String {
+        let Some((from, until)) = self.between else { return self.words.clone() };
+        format!("{}, between {} and {}", self.words, when(history, from), when(history, until))
+    }
+}
+
 /// Formats a time for the report of `history`.
 fn when(history: &History, at: Moment) -> String {
     at.shown(history.span().1)
+}
+
+/// As [`when`], without the milliseconds.
+fn when_to_the_second(history: &History, at: Moment) -> String {
+    let seconds = at.since(Moment::default()).as_secs();
+    let clock = format!("{:02}:{:02}:{:02}", seconds / 3600 % 24, seconds / 60 % 60, seconds % 60);
+
+    let date = at.date();
+    if date == history.span().1.date() { clock } else { format!("{date} {clock}") }
 }

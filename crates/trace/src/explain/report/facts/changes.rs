@@ -9,8 +9,7 @@ use serde_json::json;
 use self::summary::Focus;
 use super::{Line, Row, Table, when};
 use crate::event::Event;
-use crate::explain::diagnosis::ranking::JUST_NOW;
-use crate::explain::diagnosis::ranking::NEAR;
+use crate::explain::diagnosis::ranking::{JUST_NOW, NEAR};
 use crate::explain::report::signs::describe_handover;
 use crate::explain::report::words::list;
 use crate::explain::timeline::codes::Reason;
@@ -19,7 +18,6 @@ use crate::explain::timeline::history::History;
 use crate::explain::timeline::members::Maintenance;
 use crate::explain::timeline::process::Process;
 use crate::moment::{Moment, iso};
-use crate::name::plain;
 use crate::sorting::OrderBy;
 use crate::{Fact, Name, legacy, printable};
 use hustings::internal::conditions::ConditionKind::FollowersDisconnected;
@@ -28,7 +26,6 @@ use hustings::internal::conditions::ConditionKind::FollowersDisconnected;
 const LISTED_MAX: usize = 100;
 /// Members that do the same within this time share a row.
 const TOGETHER: Duration = Duration::from_secs(1);
-const UNRECORDED: &str = "exited without a recorded shutdown";
 
 /// The changes up to a time, the oldest first.
 pub(in crate::explain::report) struct Changes {
@@ -42,9 +39,11 @@ struct Change {
     nodes: Vec<Name>,
     /// What those members did.
     what: String,
-    /// The same without times, and the time within which it happened.
+    /// The same without times.
     kind: String,
-    span: (Moment, Moment),
+    /// It happened between these times, with its repeats.
+    earliest: Moment,
+    latest: Moment,
     /// The same of several members, if it differs.
     plural: Option<&'static str>,
     step: Step,
@@ -81,7 +80,9 @@ impl Changes {
 
         all.dedup_by(|next, last| last.absorbs_restart(next, history));
         all.dedup_by(|next, last| last.absorbs_same(next));
-        Changes { all, now: Some(history.span().1).filter(|end| *end <= until) }
+
+        let end = history.span().1;
+        Changes { all, now: (end <= until).then_some(end) }
     }
 
     /// Returns the time of the newest change, other than a stop, which the voters show.
@@ -96,24 +97,25 @@ impl Changes {
         from: Moment,
         incident: (Moment, Moment),
     ) -> Table {
-        let Changes { all, now } = self;
-        let earlier = all.partition_point(|change| change.at < from);
-        let (near, later) = all.split_at(all.len().min(earlier + LISTED_MAX));
-        let is_recent = |it: &&Change| now.is_some_and(|now| now.since(it.at) <= JUST_NOW);
-        let recent = later[later.len().saturating_sub(LISTED_MAX)..].iter().filter(is_recent);
-
-        let row = |change: &Change| {
-            let json = json!({ "at": iso(change.at), "what": change.describe() });
-            Row::new(vec![when(history, change.at), change.describe()], json)
-        };
-        let listed = near[earlier.saturating_sub(LISTED_MAX)..].iter().chain(recent);
-        let rows = Vec::from_iter(listed.map(row));
-
-        let title = match all.len() - rows.len() {
+        let rows = Vec::from_iter(self.listed(from).map(|change| change.row(history)));
+        let title = match self.all.len() - rows.len() {
             0 => "Changes".to_owned(),
             unlisted => format!("Changes, without {unlisted} that are further from the incident"),
         };
-        Table::new(title, rows, vec![summary::line(history, all, Focus { incident, now: *now })])
+
+        let focus = Focus { from: incident.0, until: incident.1, now: self.now };
+        Table::new(title, rows, vec![summary::line(history, &self.all, focus)])
+    }
+
+    /// Returns the last changes before `from`, the first ones from then on, and the recent ones.
+    fn listed(&self, from: Moment) -> impl Iterator<Item = &Change> {
+        let earlier = self.all.partition_point(|change| change.at < from);
+        let (near, later) = self.all.split_at(self.all.len().min(earlier + LISTED_MAX));
+        let near = &near[earlier.saturating_sub(LISTED_MAX)..];
+
+        let newest = later[later.len().saturating_sub(LISTED_MAX)..].iter();
+        let recent = newest.filter(|it| self.now.is_some_and(|now| now.since(it.at) <= JUST_NOW));
+        near.iter().chain(recent)
     }
 }
 
@@ -121,29 +123,34 @@ impl Changes {
 fn add_processes(changes: &mut Vec<Change>, history: &History, processes: &[Process]) {
     for (at, process) in processes.iter().enumerate() {
         if process.has_start {
-            // A lost disk takes its records with it, and shows as a first start after an election.
-            let is_late = !history.eras_until(process.first).is_empty();
-            let (step, what) = match processes[..at].last() {
-                Some(former) => (Step::Start, format!("started{}", differences(former, process))),
-                None if is_late && process.incarnation == 1 => {
-                    (Step::Start, "started with an empty disk".to_owned())
-                }
-                None => (Step::FirstStart, "started".to_owned()),
-            };
-            changes.push(Change { step, ..Change::new(process.first, &process.node, what) });
+            changes.push(Change::of_start(history, processes[..at].last(), process));
         }
 
+        // A process that began while this one still ran has not replaced it.
         let next = processes.get(at + 1).map(|next| next.first).filter(|at| *at >= process.last);
         if process.has_exited() || next.is_some() {
-            let end =
-                Change::new(process.ended_at(), &process.node, process.describe_end(history, next));
-            let is_dated = process.is_stopped || process.stop.is_some() || process.is_incomplete;
-            let range =
-                (process.last.max(process.heard_at), process.refused_at.or(next).unwrap_or(end.at));
-            let span = if is_dated || range.0 > range.1 { end.span } else { range };
-            changes.push(Change { step: Step::Stop, span, ..end });
+            changes.push(Change::of_end(history, process, next));
         }
     }
+}
+
+/// Whether a handover at `event` gets a row.
+fn lists_handover(history: &History, event: &Event, reason: &Reason) -> bool {
+    // A shutdown, drain, removal or failure already appears as a row or as a cause.
+    if matches!(reason, Reason::Shutdown | Reason::Drain | Reason::Removal | Reason::Failure) {
+        return false;
+    }
+
+    let Some(era) = history.eras_until(event.at).last() else { return false };
+    if era.until.is_some() && !era.ended_as_planned() {
+        return false;
+    }
+
+    let Some(process) = history.members.process_of(event) else { return false };
+    let release = process.settings.get("release");
+    let may_be_lapse = *reason == Reason::Request
+        && release.is_some_and(|it| legacy::records_lapse_as_request(it));
+    !may_be_lapse
 }
 
 /// Describes what `process` has that `former` had not. A setting counts if both recorded it.
@@ -164,25 +171,45 @@ fn differences(former: &Process, process: &Process) -> String {
 
 impl Change {
     fn new(at: Moment, node: &Name, what: impl Into<String>) -> Change {
-        let (what, nodes): (String, _) = (what.into(), vec![node.clone()]);
-        let kind = without_range(&what).to_owned();
+        let what = what.into();
         Change {
             at,
-            nodes,
+            nodes: vec![node.clone()],
+            kind: what.clone(),
             what,
-            kind,
-            span: (at, at),
+            earliest: at,
+            latest: at,
             plural: None,
             step: Step::Other,
             repeats: 0,
         }
     }
 
-    fn describe(&self) -> String {
-        let what = self.plural.filter(|_| self.nodes.len() > 1).unwrap_or(&self.what);
-        match self.repeats {
-            0 => format!("{} {what}", list(&self.nodes)),
-            more => format!("{} {what} ({} times within a minute)", list(&self.nodes), more + 1),
+    /// `former` is the member's process before this one, if it has any records.
+    fn of_start(history: &History, former: Option<&Process>, process: &Process) -> Change {
+        // A lost disk takes its records with it, and shows as a first start after an election.
+        let is_late = !history.eras_until(process.first).is_empty();
+        let (step, what) = match former {
+            Some(former) => (Step::Start, format!("started{}", differences(former, process))),
+            None if is_late && process.incarnation == 1 => {
+                (Step::Start, "started with an empty disk".to_owned())
+            }
+            None => (Step::FirstStart, "started".to_owned()),
+        };
+        Change { step, ..Change::new(process.first, &process.node, what) }
+    }
+
+    /// `next` is the start of the process that replaced it.
+    fn of_end(history: &History, process: &Process, next: Option<Moment>) -> Change {
+        let at = process.ended_at();
+        let (earliest, latest) = process.exited_between(next).unwrap_or((at, at));
+        let end = process.describe_end(next);
+        Change {
+            what: end.with_times(history),
+            earliest,
+            latest,
+            step: Step::Stop,
+            ..Change::new(at, &process.node, end.words)
         }
     }
 
@@ -193,21 +220,8 @@ impl Change {
             }
             fact @ Fact::JobDeclared { .. } => fact.told(None),
             Fact::Handover { reason } => {
-                // A shutdown, drain, removal or failure already appears as a row or as a cause.
-                let era = history.eras_until(event.at).last()?;
                 let reason = Reason::of(reason);
-                let is_shown_elsewhere = matches!(
-                    reason,
-                    Reason::Shutdown | Reason::Drain | Reason::Removal | Reason::Failure
-                );
-                if is_shown_elsewhere || (era.until.is_some() && !era.ended_as_planned()) {
-                    return None;
-                }
-
-                let release = history.members.process_of(event)?.settings.get("release");
-                if reason == Reason::Request
-                    && release.is_some_and(|it| legacy::records_lapse_as_request(it))
-                {
+                if !lists_handover(history, event, &reason) {
                     return None;
                 }
                 format!("gave up leadership ({})", describe_handover(&reason))
@@ -224,10 +238,29 @@ impl Change {
 
     /// A leader without records has told its successor why it left. A failure is a cause instead.
     fn of_received_handover(era: &Era) -> Option<Change> {
-        let (reason, _) = era.received_handover.as_ref().filter(|_| era.end.is_none())?;
+        let (reason, _) = era.received_handover.as_ref()?;
+        if era.end.is_some() || matches!(reason, Reason::Failure | Reason::CommitStalled) {
+            return None;
+        }
         let what = format!("gave up leadership ({})", describe_handover(reason));
-        (!matches!(reason, Reason::Failure | Reason::CommitStalled))
-            .then(|| Change::new(era.led_until(), &era.leader, what))
+        Some(Change::new(era.led_until(), &era.leader, what))
+    }
+
+    fn row(&self, history: &History) -> Row {
+        let what = self.describe();
+        let json = json!({ "at": iso(self.at), "what": what });
+        Row::new(vec![when(history, self.at), what], json)
+    }
+
+    fn describe(&self) -> String {
+        let what = match self.plural {
+            Some(plural) if self.nodes.len() > 1 => plural,
+            _ => &self.what,
+        };
+        match self.repeats {
+            0 => format!("{} {what}", list(&self.nodes)),
+            more => format!("{} {what} ({} times within a minute)", list(&self.nodes), more + 1),
+        }
     }
 
     /// Joins a start to the stop of the same member, if nothing else changed between them.
@@ -237,7 +270,8 @@ impl Change {
         if is_restart {
             self.what += &format!(", and at {} {}", when(history, next.at), next.what);
             self.kind += &format!(", and {}", next.kind);
-            (self.step, self.span.1) = (Step::Restart, next.at);
+            self.step = Step::Restart;
+            self.latest = next.at;
         }
         is_restart
     }
@@ -248,7 +282,8 @@ impl Change {
             return false;
         }
         if self.nodes == next.nodes && next.at.since(self.at) <= NEAR {
-            (self.repeats, self.span.1) = (self.repeats + 1, next.span.1);
+            self.repeats += 1;
+            self.latest = next.latest;
             return true;
         }
 
@@ -260,47 +295,6 @@ impl Change {
         }
         is_joined
     }
-}
-
-impl Process {
-    /// Returns the time of its last record. After a crash, it is when a peer found its port closed,
-    /// or else the last time at which it is known to have run.
-    pub(super) fn ended_at(&self) -> Moment {
-        if self.is_stopped || (self.is_incomplete && self.refused_at.is_none()) {
-            return self.last;
-        }
-        self.refused_at.unwrap_or(self.last.max(self.heard_at))
-    }
-
-    /// `next` is the start of the process that replaced it.
-    pub(super) fn describe_end(&self, history: &History, next: Option<Moment>) -> String {
-        let reason = self.stop.as_ref().map(|(reason, detail)| match detail {
-            // The detail is `signal 15, SIGTERM`.
-            Some(detail) if reason.code() == "signal" => {
-                format!(" ({})", printable(detail.rsplit(", ").next().unwrap_or(detail)))
-            }
-            Some(detail) => format!(" ({}: {})", plain(reason.code()), printable(detail)),
-            None => format!(" ({})", plain(reason.code())),
-        });
-        match reason {
-            _ if self.is_stopped => format!("shut down{}", reason.unwrap_or_default()),
-            Some(reason) => format!("exited before it finished shutting down{reason}"),
-            None if self.is_incomplete => "ran on, but its records end here".to_owned(),
-            None => {
-                let from = self.last.max(self.heard_at);
-                let until = self.refused_at.or(next).filter(|until| until.since(from) > TOGETHER);
-                let range = until.map(|it| {
-                    format!(", between {} and {}", when(history, from), when(history, it))
-                });
-                format!("{UNRECORDED}{}", range.unwrap_or_default())
-            }
-        }
-    }
-}
-
-/// Returns a text of `describe_end` without its times.
-pub(super) fn without_range(end: &str) -> &str {
-    if end.starts_with(UNRECORDED) { UNRECORDED } else { end }
 }
 
 impl Maintenance {

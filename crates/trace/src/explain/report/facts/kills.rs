@@ -10,8 +10,8 @@ use crate::explain::timeline::history::History;
 use crate::moment::{Moment, iso};
 use crate::{Fact, Name};
 
-const REMEDY: &str = "give the call that blocked a timeout of its own. If the work only needs longer, \
-    raise its `timeout`, or the `work_timeout`.";
+const REMEDY: &str = "give the call that blocked a timeout of its own. If the work only needs \
+    longer, raise its `timeout`, or the `work_timeout`.";
 
 struct Kill<'h> {
     at: Moment,
@@ -34,8 +34,7 @@ pub(super) fn table(history: &History, from: Moment, until: Moment) -> Table {
     let mut summary = Vec::new();
     for alike in grouped(recent, |kill| kill.jobs) {
         let Some((newest, others)) = alike.split_last() else { continue };
-        let (time, kill) = (when(history, newest.at), newest.describe());
-        let mut text = format!("Killed at {time}: {kill}.");
+        let mut text = format!("Killed at {}: {}.", when(history, newest.at), newest.describe());
         if !others.is_empty() {
             let others = Vec::from_iter(others.iter().map(|kill| kill.process()));
             text += &format!(" Likewise: {}.", list(&others));
@@ -48,8 +47,8 @@ pub(super) fn table(history: &History, from: Moment, until: Moment) -> Table {
         line.remedy.clone_from(&remedy);
     }
     if let Some(newest) = earlier.last() {
-        let (count, time) = (earlier.len(), when(history, newest.at));
-        summary.push(Line::new(format!("Killed earlier ({count}): the last at {time}.")));
+        let time = when(history, newest.at);
+        summary.push(Line::new(format!("Killed earlier ({}): the last at {time}.", earlier.len())));
     }
 
     let mut rows = Vec::from_iter(kills.iter().map(|kill| kill.row(history)));
@@ -63,8 +62,14 @@ fn kills_until(history: &History, until: Moment) -> Vec<Kill<'_>> {
     let mut kills = Vec::new();
     for event in history.during(Moment::default(), until) {
         if let Fact::HolderKilled { pid, term, jobs, descendants } = &event.record.fact {
-            let (at, node) = (event.at, event.node());
-            kills.push(Kill { at, node, pid: *pid, term: *term, jobs, descendants: *descendants });
+            kills.push(Kill {
+                at: event.at,
+                node: event.node(),
+                pid: *pid,
+                term: *term,
+                jobs,
+                descendants: *descendants,
+            });
         }
     }
     kills
@@ -86,7 +91,8 @@ impl Kill<'_> {
             [job] => format!("job {job}"),
             jobs => format!("one of the jobs {}", list(jobs)),
         };
-        let (process, term) = (self.process(), self.term);
+        let process = self.process();
+        let term = self.term;
         format!(
             "{process}{descendants}, because {work} did not end when it was cancelled in T{term}"
         )

@@ -4,13 +4,12 @@ use std::collections::BTreeMap;
 
 use serde_json::json;
 
-use super::changes::without_range;
-use super::links::Break;
-use super::{Line, Row, Table, when};
+use super::breaks::Break;
+use super::{Line, Remark, Row, Table, when};
 use crate::explain::diagnosis::health::Health;
 use crate::explain::report::words::{grouped, short_list};
 use crate::explain::timeline::history::History;
-use crate::explain::timeline::process::SILENCE_MAX;
+use crate::explain::timeline::process::{Process, SILENCE_MAX};
 use crate::judge::Voters;
 use crate::moment::{Moment, iso};
 use crate::name::plain;
@@ -32,7 +31,14 @@ struct Member<'h> {
     presence: Presence,
     /// `None` if the evidence does not show when that began.
     since: Option<Moment>,
-    note: String,
+    note: Remark,
+}
+
+/// What a sign of life of the member `by` says of a peer.
+struct View<'h> {
+    at: Moment,
+    by: &'h Name,
+    peer: &'h Peer,
 }
 
 /// Also lists the nodes that are no voters, if they have recorded anything since `from`.
@@ -46,12 +52,13 @@ pub(super) fn table(
     let mut members = Vec::from_iter(voters.iter().map(|node| Member::of(history, node, breaks)));
 
     for member in members.iter_mut().filter(|it| it.presence == Presence::Running) {
+        let has_note = !member.note.words.is_empty();
         if let Some(obstacle) = voting_obstacle(history, state, member.node, from) {
-            member.note = obstacle;
-        } else if member.note.is_empty() && state.missing.contains(member.node) {
-            member.note = "out of contact, so it is no spare".to_owned();
-        } else if member.note.is_empty() && state.drained.contains(member.node) {
-            "drained".clone_into(&mut member.note);
+            member.note = Remark::new(obstacle);
+        } else if !has_note && state.missing.contains(member.node) {
+            member.note = Remark::new("out of contact, so it is no spare");
+        } else if !has_note && state.drained.contains(member.node) {
+            member.note = Remark::new("drained");
         }
     }
 
@@ -82,7 +89,7 @@ fn title(voters: &Voters) -> String {
     if let Some(spare) = spare {
         title += &format!(", spare {spare}");
     }
-    if (*count, *able) == (2, 2) {
+    if *count == 2 && *able == 2 {
         title += ". Stopping either stops the work; a third voter would be spare";
     }
     title
@@ -91,14 +98,13 @@ fn title(voters: &Voters) -> String {
 /// Returns the title, and one line for the members that are unwell in the same way.
 fn summary(history: &History, title: &str, members: &[Member<'_>]) -> Vec<Line> {
     let unwell =
-        members.iter().filter(|it| it.presence != Presence::Running || !it.note.is_empty());
+        members.iter().filter(|it| it.presence != Presence::Running || !it.note.words.is_empty());
 
     let mut lines = vec![Line::new(title)];
-    for group in grouped(unwell, |it| (it.presence, without_range(&it.note))) {
-        let Some(last) = group.iter().max_by_key(|it| it.since) else { continue };
-        let mut cells = last.row(history).cells;
-        cells[0] = short_list(group.iter().map(|it| it.node));
-        without_range(&last.note).clone_into(&mut cells[3]);
+    for alike in grouped(unwell, |it| (it.presence, &it.note.words)) {
+        let Some(last) = alike.iter().max_by_key(|it| it.since) else { continue };
+        let nodes = short_list(alike.iter().map(|it| it.node));
+        let mut cells = last.cells(history, nodes, last.note.words.clone());
         cells.retain(|cell| !cell.is_empty());
         lines.push(Line::new(format!("  {}", cells.join("  "))));
     }
@@ -129,56 +135,63 @@ fn voting_obstacle(history: &History, state: &Health, node: &Name, from: Moment)
 
 impl<'h> Member<'h> {
     fn new(node: &'h Name, presence: Presence, since: Option<Moment>, note: String) -> Member<'h> {
-        Member { node, presence, since, note }
+        Member { node, presence, since, note: Remark::new(note) }
     }
 
     fn of(history: &History, node: &'h Name, breaks: &[Break<'h>]) -> Member<'h> {
-        let member = |presence, since, note| Member::new(node, presence, since, note);
         let process = history.members.processes(node).last();
         let missed = breaks.iter().find(|it| it.peer == node && it.until.is_none());
-        let last = process.map(|process| process.last);
 
         // Its own records may be missing, or be an older copy.
-        let heard = views(history, node).rfind(|(.., view)| view.in_contact == Some(true));
-        if let Some((at, by, _)) = heard.filter(|_| missed.is_none())
-            && process.is_none_or(|process| process.is_overdue(at))
+        if missed.is_none()
+            && let Some(heard) = views(history, node).rfind(|it| it.peer.in_contact == Some(true))
+            && process.is_none_or(|process| process.is_overdue(heard.at))
         {
-            let note = format!("as {by} reports; its own records of that time are missing");
-            return member(Presence::Running, None, note);
+            let note = format!("as {} reports; its own records of that time are missing", heard.by);
+            return Member::new(node, Presence::Running, None, note);
         }
 
-        let mut later = history.during(last.unwrap_or_default(), history.span().1).iter().rev();
-        let failed_start = later.find_map(|event| match &event.record.fact {
-            Fact::StartFailed { error, .. } if event.node() == node => Some(printable(error)),
-            _ => None,
-        });
-        if let Some(error) = failed_start {
-            return member(Presence::Stopped, last, format!("could not start: {error}"));
+        let last = process.map(|process| process.last);
+        if let Some(error) = failed_start(history, node, last.unwrap_or_default()) {
+            let note = format!("could not start: {}", printable(error));
+            return Member::new(node, Presence::Stopped, last, note);
         }
 
-        let Some(process) = process else {
-            return match missed {
-                Some(missed) => Member::without_records(history, missed),
-                None => member(Presence::Silent, None, "it has no records".to_owned()),
-            };
-        };
+        match (process, missed) {
+            (Some(process), _) => Member::of_process(history, node, process, missed),
+            (None, Some(missed)) => Member::without_records(history, missed),
+            (None, None) => {
+                Member::new(node, Presence::Silent, None, "it has no records".to_owned())
+            }
+        }
+    }
+
+    /// Describes a member by its last `process`. `missed` is set if another does not reach it.
+    fn of_process(
+        history: &History,
+        node: &'h Name,
+        process: &Process,
+        missed: Option<&Break<'h>>,
+    ) -> Member<'h> {
         if process.has_exited() {
-            return member(
-                Presence::Stopped,
-                Some(process.ended_at()),
-                process.describe_end(history, None),
-            );
+            let since = Some(process.ended_at());
+            return Member {
+                node,
+                presence: Presence::Stopped,
+                since,
+                note: process.describe_end(None),
+            };
         }
-        if process.is_overdue(history.span().1) || missed.is_some_and(|it| it.from >= process.last)
-        {
+
+        let is_missed_since_last_record = missed.is_some_and(|it| it.from >= process.last);
+        if is_missed_since_last_record || process.is_overdue(history.span().1) {
             let since = missed.map_or(process.last, |it| it.from.max(process.last));
-            return member(
-                Presence::Silent,
-                Some(since),
-                missed.map(Break::report).unwrap_or_default(),
-            );
+            let note = missed.map(Break::report).unwrap_or_default();
+            return Member::new(node, Presence::Silent, Some(since), note);
         }
-        member(Presence::Running, process.has_start.then_some(process.first), String::new())
+
+        let since = process.has_start.then_some(process.first);
+        Member::new(node, Presence::Running, since, String::new())
     }
 
     /// Describes a member that has no records, and that another does not reach.
@@ -198,8 +211,8 @@ impl<'h> Member<'h> {
 
     fn without_vote(history: &History, node: &'h Name, breaks: &[Break<'h>]) -> Member<'h> {
         let member = Member::of(history, node, breaks);
-        if views(history, node).next_back().is_some_and(|(.., view)| !view.votes) {
-            return Member { note: "has no vote".to_owned(), ..member };
+        if views(history, node).next_back().is_some_and(|view| !view.peer.votes) {
+            return Member { note: Remark::new("has no vote"), ..member };
         }
 
         let changes = history.members.maintenance(Moment::default(), history.span().1);
@@ -209,16 +222,19 @@ impl<'h> Member<'h> {
     }
 
     fn row(&self, history: &History) -> Row {
-        let Member { node, presence, since, note } = self;
-        let time = since.map(|at| format!("since {}", when(history, at))).unwrap_or_default();
-        let cells = vec![node.to_string(), presence.code().replace('_', " "), time, note.clone()];
+        let note = self.note.with_times(history);
         let json = json!({
-            "node": &***node,
-            "state": presence.code(),
-            "since": since.map(iso),
-            "note": (!note.is_empty()).then_some(note),
+            "node": &**self.node,
+            "state": self.presence.code(),
+            "since": self.since.map(iso),
+            "note": (!note.is_empty()).then_some(&note),
         });
-        Row::new(cells, json)
+        Row::new(self.cells(history, self.node.to_string(), note), json)
+    }
+
+    fn cells(&self, history: &History, nodes: String, note: String) -> Vec<String> {
+        let since = self.since.map(|at| format!("since {}", when(history, at)));
+        vec![nodes, plain(self.presence.code()), since.unwrap_or_default(), note]
     }
 }
 
@@ -231,6 +247,15 @@ impl Presence {
             Presence::NotAMember => "not_a_member",
         }
     }
+}
+
+/// Returns the error of the member's last failed start since `from`.
+fn failed_start<'h>(history: &'h History, node: &Name, from: Moment) -> Option<&'h str> {
+    let mut later = history.during(from, history.span().1).iter().rev();
+    later.find_map(|event| match &event.record.fact {
+        Fact::StartFailed { error, .. } if event.node() == node => Some(&**error),
+        _ => None,
+    })
 }
 
 /// Returns the end of the member's restart quarantine, if that outlasts the leader's present lease.
@@ -254,15 +279,13 @@ fn non_members(history: &History, from: Moment) -> BTreeMap<&Name, Moment> {
     found
 }
 
-/// Returns what the others' recent signs of life say of `node`, with their times and authors.
-fn views<'h>(
-    history: &'h History,
-    node: &'h Name,
-) -> impl DoubleEndedIterator<Item = (Moment, &'h Name, &'h Peer)> {
+/// Returns what the others' recent signs of life say of `node`.
+fn views<'h>(history: &'h History, node: &'h Name) -> impl DoubleEndedIterator<Item = View<'h>> {
     let end = history.span().1;
     let recent = history.members.interval().map_or(SILENCE_MAX, |interval| 2 * interval);
     history.during(end.before(recent), end).iter().filter_map(move |event| {
         let Fact::Alive(sign) = &event.record.fact else { return None };
-        Some((event.at, event.node(), sign.peers.iter().find(|peer| peer.node == *node)?))
+        let peer = sign.peers.iter().find(|peer| peer.node == *node)?;
+        Some(View { at: event.at, by: event.node(), peer })
     })
 }

@@ -5,9 +5,10 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use super::{Change, Line, Step, when};
+use super::{Change, Line, Step};
 use crate::Name;
 use crate::explain::diagnosis::ranking::JUST_NOW;
+use crate::explain::report::facts::when_to_the_second;
 use crate::explain::report::words::{grouped, short_list};
 use crate::explain::timeline::history::History;
 use crate::moment::Moment;
@@ -23,13 +24,25 @@ const PAUSE_MIN: Duration = Duration::from_secs(10);
 /// The times whose changes the line describes.
 #[derive(Clone, Copy)]
 pub(super) struct Focus {
-    pub(super) incident: (Moment, Moment),
+    /// The beginning and the end of the incident.
+    pub(super) from: Moment,
+    pub(super) until: Moment,
     /// The end of the evidence, if the report is about the present too.
     pub(super) now: Option<Moment>,
 }
 
+/// The part of the focus that a change is near to.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum Near {
+    Incident,
+    Present,
+    Neither,
+}
+
+/// One or more rounds of one kind of change.
 struct Entry<'c> {
     changes: Vec<&'c Change>,
+    /// The time between the focus and the nearest of the changes.
     distance: Duration,
     /// Whether another entry of its kind is nearer.
     is_further: bool,
@@ -38,8 +51,7 @@ struct Entry<'c> {
 /// Counts all changes, and describes those near the `focus`.
 pub(super) fn line(history: &History, all: &[Change], focus: Focus) -> Line {
     // The changes of an old incident share no entry with the recent ones.
-    let period = |it: &Change| focus.distances(it).iter().position(|it| *it <= JUST_NOW);
-    let kinds = grouped(all, |it| (&it.kind, period(it)));
+    let kinds = grouped(all, |it| (&it.kind, focus.near(it)));
     let mut entries = Vec::from_iter(kinds.iter().flat_map(|kind| entries(kind, focus)));
     entries.order_by_key(|it| (!it.is_near(), it.is_first_start(), it.rank()));
 
@@ -50,19 +62,24 @@ pub(super) fn line(history: &History, all: &[Change], focus: Focus) -> Line {
     // A single further entry takes little more room than its count.
     let notable = entries.iter().filter(|it| it.is_near() && !it.is_first_start()).count();
     let mut shown = notable.clamp(1, ENTRIES_MAX);
-    shown += usize::from(entries.len() == shown + 1);
+    if entries.len() == shown + 1 {
+        shown += 1;
+    }
     let more: usize = entries.split_off(shown).iter().map(|it| it.changes.len()).sum();
     entries.order_by_key(|it| it.changes[0].at);
 
     let mut parts = Vec::new();
     for alike in entries.chunk_by(|one, next| one.describe() == next.describe()) {
-        let times = Vec::from_iter(alike.iter().map(|it| it.times(history))).join("), and again (");
-        parts.push(match entries.len() > 1 && alike[0].is_start_of_all(history) {
-            true => "all started".to_owned(),
-            false => format!("{} ({times})", alike[0].describe()),
-        });
+        if entries.len() > 1 && alike[0].is_start_of_all(history) {
+            parts.push("all started".to_owned());
+        } else {
+            let times = Vec::from_iter(alike.iter().map(|it| it.times(history)));
+            parts.push(format!("{} ({})", alike[0].describe(), times.join("), and again (")));
+        }
     }
-    parts.extend((more > 0).then(|| format!("and {more} more")));
+    if more > 0 {
+        parts.push(format!("and {more} more"));
+    }
     Line::new(format!("Changes ({}): {}.", all.len(), parts.join("; ")))
 }
 
@@ -70,61 +87,101 @@ pub(super) fn line(history: &History, all: &[Change], focus: Focus) -> Line {
 /// So do the rounds of a loop, except for the nearest and the last.
 fn entries<'c>(kind: &[&'c Change], focus: Focus) -> Vec<Entry<'c>> {
     let rounds = rounds(kind);
-    let distance = |round: &[&Change]| round.iter().flat_map(|it| focus.distances(it)).min();
-    let nearest = (0..rounds.len()).min_by_key(|at| (distance(rounds[*at]), Reverse(*at)));
-    let is_loose = |at: usize| Some(at) != nearest && at + 1 < rounds.len();
+    let distances = Vec::from_iter(rounds.iter().map(|round| focus.distance_of_round(round)));
+    // Of rounds that are equally near, the later one counts.
+    let nearest = (0..rounds.len()).min_by_key(|at| (distances[*at], Reverse(*at)));
 
     let mut entries = Vec::<Entry<'_>>::new();
     for (at, round) in rounds.iter().enumerate() {
-        let distance = distance(round).unwrap_or_default();
+        let distance = distances[at];
         let is_further = Some(at) != nearest;
-        let is_joined = at.checked_sub(1).is_some_and(|before| {
-            matches!((rounds[before], *round), ([one], [next]) if one.nodes == next.nodes)
-                || (rounds.len() > ROUNDS_MAX && is_loose(before) && is_loose(at))
-        });
 
-        match entries.last_mut().filter(|_| is_joined) {
-            Some(entry) => {
+        match entries.last_mut() {
+            Some(entry) if joins_round_before(&rounds, at, nearest) => {
                 entry.changes.extend_from_slice(round);
                 entry.distance = entry.distance.min(distance);
                 entry.is_further &= is_further;
             }
-            None => entries.push(Entry { changes: round.to_vec(), distance, is_further }),
+            _ => entries.push(Entry { changes: round.to_vec(), distance, is_further }),
         }
     }
     entries
 }
 
+/// Whether the round `at`, which is not the first, shares an entry with the round before it.
+fn joins_round_before(rounds: &[&[&Change]], at: usize, nearest: Option<usize>) -> bool {
+    if let ([one], [next]) = (rounds[at - 1], rounds[at])
+        && one.nodes == next.nodes
+    {
+        return true;
+    }
+
+    let is_loop = rounds.len() > ROUNDS_MAX;
+    let is_last = at + 1 == rounds.len();
+    let is_either_nearest = nearest == Some(at - 1) || nearest == Some(at);
+    is_loop && !is_last && !is_either_nearest
+}
+
 /// Divides the changes of one kind where a member repeats its change, and at unusual pauses.
 fn rounds<'k, 'c>(kind: &'k [&'c Change]) -> Vec<&'k [&'c Change]> {
-    let pause_before = |at: usize| kind[at].at.since(kind[at - 1].span.1);
-
     let mut rounds = Vec::new();
     let mut first = 0;
-    for (at, change) in kind.iter().enumerate().skip(1) {
-        let shares_member = |it: &usize| kind[*it].nodes.iter().any(|it| change.nodes.contains(it));
-        let usual = (first + 1..at).map(pause_before).max();
-        let next = match (first..at).rfind(shares_member) {
-            // The longest pause shows which of the member's two changes belongs to the others.
-            Some(former) => (former + 1..=at).max_by_key(|it| pause_before(*it)),
-            None => usual.filter(|usual| pause_before(at) > PAUSE_MIN.max(4 * *usual)).map(|_| at),
-        };
-
-        if let Some(next) = next {
-            rounds.push(&kind[first..next]);
-            first = next;
+    for at in 1..kind.len() {
+        if let Some(length) = round_length(&kind[first..=at]) {
+            rounds.push(&kind[first..first + length]);
+            first += length;
         }
     }
     rounds.push(&kind[first..]);
     rounds
 }
 
+/// Returns how many of `changes` form a round, if the last of them shows that the round has ended.
+fn round_length(changes: &[&Change]) -> Option<usize> {
+    let (newest, earlier) = changes.split_last()?;
+    let last = earlier.len();
+
+    // The longest pause shows which of a member's two changes belongs to the others.
+    if let Some(former) = earlier.iter().rposition(|it| share_a_member(it, newest)) {
+        return (former + 1..=last).max_by_key(|at| pause_before(changes, *at));
+    }
+
+    let usual = (1..last).map(|at| pause_before(changes, at)).max()?;
+    let is_unusual = pause_before(changes, last) > PAUSE_MIN.max(4 * usual);
+    is_unusual.then_some(last)
+}
+
+fn pause_before(changes: &[&Change], at: usize) -> Duration {
+    changes[at].at.since(changes[at - 1].latest)
+}
+
+fn share_a_member(one: &Change, other: &Change) -> bool {
+    one.nodes.iter().any(|node| other.nodes.contains(node))
+}
+
 impl Focus {
-    /// Returns the time from the incident to `change`, and that from `change` to the present.
-    fn distances(self, change: &Change) -> [Duration; 2] {
-        let (from, until) = self.incident;
-        let age = self.now.map_or(Duration::MAX, |now| now.since(change.at));
-        [from.since(change.at).max(change.at.since(until)), age]
+    fn near(self, change: &Change) -> Near {
+        if self.distance_from_incident(change) <= JUST_NOW {
+            Near::Incident
+        } else if self.age(change) <= JUST_NOW {
+            Near::Present
+        } else {
+            Near::Neither
+        }
+    }
+
+    /// Returns the least time between a change in `round` and the incident or the present.
+    fn distance_of_round(self, round: &[&Change]) -> Duration {
+        let distances = round.iter().map(|it| self.distance_from_incident(it).min(self.age(it)));
+        distances.min().unwrap_or_default()
+    }
+
+    fn distance_from_incident(self, change: &Change) -> Duration {
+        self.from.since(change.at).max(change.at.since(self.until))
+    }
+
+    fn age(self, change: &Change) -> Duration {
+        self.now.map_or(Duration::MAX, |now| now.since(change.at))
     }
 }
 
@@ -153,20 +210,22 @@ impl Entry<'_> {
 
     /// Says who did what.
     fn describe(&self) -> String {
-        let (first, nodes) = (self.changes[0], self.nodes());
-        let what = first.plural.filter(|_| nodes.len() > 1).unwrap_or(&first.kind);
+        let first = self.changes[0];
+        let nodes = self.nodes();
+        let what = match first.plural {
+            Some(plural) if nodes.len() > 1 => plural,
+            _ => &first.kind,
+        };
         format!("{} {what}", short_list(nodes.iter()))
     }
 
     /// Says when, and how often if a member has repeated the change.
     fn times(&self, history: &History) -> String {
-        let (first, last) = (self.changes[0], self.changes[self.changes.len() - 1]);
-        let second = |at| when(history, at).split('.').next().unwrap_or_default().to_owned();
-        let mut ends = vec![second(first.span.0), second(last.span.1)];
-        ends.dedup();
+        let from = when_to_the_second(history, self.changes[0].earliest);
+        let until = when_to_the_second(history, self.changes[self.changes.len() - 1].latest);
+        let times = if from == until { from } else { format!("{from} to {until}") };
 
         let count: usize = self.changes.iter().map(|it| it.nodes.len() * (it.repeats + 1)).sum();
-        let total = (count > self.nodes().len()).then(|| format!("{count} in all, "));
-        total.unwrap_or_default() + &ends.join(" to ")
+        if count > self.nodes().len() { format!("{count} in all, {times}") } else { times }
     }
 }
