@@ -57,6 +57,10 @@ pub mod codes {
     pub use crate::observe::code::Code;
     pub use crate::observe::codes::*;
     pub use crate::raft::codes::Coded;
+    pub use crate::raft::event::{
+        Alarm, LeadershipEnd, LossOfLeader, Outcome, Revocation, TransferCause, Trigger,
+    };
+    pub use crate::raft::message::{HandoverReason, Reason, Willingness};
 }
 
 /// The table of conditions, for `hustings-trace`.

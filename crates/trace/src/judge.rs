@@ -19,7 +19,7 @@ mod voters;
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
-use hustings::observer::Severity;
+use hustings::internal::conditions::Severity;
 
 pub use self::entries::Entry;
 pub use self::problem::{Problem, ProblemKind, describe_rating};

@@ -122,7 +122,7 @@ macro_rules! kinds {
 
             /// Returns a stable name for the kind of condition, such as `no_quorum`.
             #[must_use]
-            pub fn code(self) -> &'static str {
+            pub const fn code(self) -> &'static str {
                 match self { $(ConditionKind::$name => $code,)* }
             }
 

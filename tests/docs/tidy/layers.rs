@@ -15,7 +15,7 @@ const WITHIN: [(&str, &str); 3] = [
 /// The offline checker must not share code, and so bugs, with what it verifies.
 const CHECKER: &str = "crates/trace/src";
 /// The tables that it may import, except in the rules themselves and in the parsers of events.
-const TABLES: [&str; 2] = ["internal::conditions", "internal::reports"];
+const TABLES: [&str; 3] = ["internal::codes", "internal::conditions", "internal::reports"];
 const WITHOUT_TABLES: [&str; 3] = ["check", "journal::", "span_reader"];
 
 #[test]

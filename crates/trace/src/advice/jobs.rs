@@ -1,7 +1,7 @@
 //! The remedies for the conditions of jobs, and for a leader that admits no requests.
 
+use hustings::internal::codes::WaitCode;
 use hustings::internal::conditions::{ConditionKind, REQUESTS_ADVICE, REQUESTS_JOB};
-use hustings::status::WaitCode;
 
 use super::command::plain_or;
 use super::losses::{Losses, repeat};

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use hustings::internal::codes::JobReason;
 use hustings::internal::conditions::LOSSES_MAX;
-use hustings::status::JobReason;
 
 use super::situation::only;
 use super::{Advice, Command};

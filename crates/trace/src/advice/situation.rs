@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use hustings::internal::codes::WaitCode;
 use hustings::internal::conditions::{ConditionKind, Subject};
-use hustings::status::WaitCode;
 
 use crate::name::list;
 

@@ -1,6 +1,6 @@
 //! Groups the problems for a screen, so that each is shown once with its remedy.
 
-use hustings::observer::ConditionKind;
+use hustings::internal::conditions::ConditionKind;
 
 use super::problem::Problem;
 use crate::advice::Advice;

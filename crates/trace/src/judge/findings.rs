@@ -2,9 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use hustings::internal::conditions::Area;
-use hustings::observer::ConditionKind;
-use hustings::status::RequestsCode;
+use hustings::internal::codes::RequestsCode;
+use hustings::internal::conditions::{Area, ConditionKind};
 
 use super::problem::{Problem, ProblemKind};
 use super::state::{GroupState, Leader, Member, Presence, Report, Seat, Unready};

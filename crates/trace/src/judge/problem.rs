@@ -2,9 +2,8 @@
 
 use std::time::Duration;
 
-use hustings::internal::conditions::Area;
-use hustings::observer::{ConditionKind, Severity};
-use hustings::status::Code;
+use hustings::internal::codes::Code;
+use hustings::internal::conditions::{Area, ConditionKind, Severity};
 
 use super::state::Report;
 use crate::advice::Advice;

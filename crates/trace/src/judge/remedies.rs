@@ -7,9 +7,8 @@ mod jobs;
 
 use std::collections::BTreeSet;
 
-use hustings::internal::conditions::REQUESTS_JOB;
-use hustings::observer::ConditionKind;
-use hustings::status::{ConditionCause, RequestsCode};
+use hustings::internal::codes::{ConditionCause, RequestsCode};
+use hustings::internal::conditions::{ConditionKind, REQUESTS_JOB};
 
 use super::problem::{Problem, ProblemKind};
 use super::state::{Absence, GroupState, Report, Seat, Standby, Unready};

@@ -1,14 +1,14 @@
 //! Finds the *root* of each problem: the one whose remedy also ends it. For example, two stopped
 //! voters are the root of the third one's `no_quorum`, and of its overdue jobs.
 
-use hustings::observer::ConditionKind::{
+use hustings::internal::codes::ConditionCause;
+use hustings::internal::conditions::ConditionKind::{
     self, ClusterExists, CommandFailing, CommitStalled, DiskAdmissionImpossible, DiskNotAdmitted,
     JobFailing, JobGaveUp, JobMissed, JobOrderIgnored, JobOverdue, JobPaused, JobRetrying,
     JobTable, JobUndeclared, LeadsWithoutWork, NoLeader, NoQuorum, NotAMember, OtherBootstrap,
     OtherCluster, StorageFailed, TermExhausted, TooFar, UnknownNode, WaitsForMembers, WorkFailing,
     WorkStalled, WrongAddress,
 };
-use hustings::status::ConditionCause;
 
 use super::problem::{Problem, ProblemKind};
 use super::state::{Absence, GroupState};

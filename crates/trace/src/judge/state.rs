@@ -3,9 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use hustings::internal::conditions::REQUESTS_JOB;
-use hustings::observer::{ConditionKind, Severity};
-use hustings::status::{Code, ConditionCause, RequestsCode, WaitCode};
+use hustings::internal::codes::{Code, ConditionCause, RequestsCode, WaitCode};
+use hustings::internal::conditions::{ConditionKind, REQUESTS_JOB, Severity};
 
 use crate::Name;
 use crate::advice::Loss;

@@ -1,7 +1,7 @@
 //! Counts the voters that an election could use.
 
-use hustings::observer::ConditionKind;
-use hustings::status::ConditionCause;
+use hustings::internal::codes::ConditionCause;
+use hustings::internal::conditions::ConditionKind;
 
 use super::state::{GroupState, Member, Presence, Report};
 use crate::Name;

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use crate::{Fact, Name, Progress, Record, Who};
+use hustings::internal::codes::JobReason;
 use hustings::internal::conditions::ConditionKind;
-use hustings::status::JobReason;
 
 /// The reason to assume for missed runs without due times. Release 0.1.2 records only their number.
 pub(crate) const UNDATED_LOSS_REASON: JobReason = JobReason::Overrun;

@@ -7,8 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use hustings::internal::conditions::Area;
-use hustings::observer::{ConditionKind, Severity};
+use hustings::internal::conditions::{Area, ConditionKind, Severity};
 
 use self::contact::Contact;
 use super::applications::DownApplications;

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use hustings::status::{Code, WaitCode};
+use hustings::internal::codes::{Code, WaitCode};
 
 use crate::explain::timeline::{Event, JobOutcome, Moment};
 use crate::{Fact, JobAttempt, Name};

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use hustings::status::{Coded, JobReason};
+use hustings::internal::codes::{Coded, JobReason};
 
 use super::job_records::{self, JobRecord};
 use crate::advice::Loss;

@@ -9,8 +9,8 @@ use super::link::{Link, vertex_cover};
 use super::sign::Sign;
 use crate::explain::timeline::Problem;
 use crate::{Fact, Name};
+use hustings::internal::codes::ConditionCause;
 use hustings::internal::conditions::ConditionKind;
-use hustings::status::ConditionCause;
 
 /// Call errors that only misconfiguration produces.
 const MISMATCHES: [Problem; 7] = [

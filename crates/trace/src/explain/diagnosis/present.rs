@@ -10,8 +10,10 @@ use super::ranking::{JUST_NOW, NEAR};
 use super::verdict::Verdict;
 use crate::Name;
 use crate::explain::timeline::{History, Moment, OrderAction};
-use hustings::internal::conditions::Area;
-use hustings::internal::conditions::ConditionKind::{self, DiskNotAdmitted, JobPaused};
+use hustings::internal::conditions::{
+    Area,
+    ConditionKind::{self, DiskNotAdmitted, JobPaused},
+};
 
 /// A condition that is raised this soon after a fault may be its result, as a missed run is.
 const REPORTED_WITHIN: Duration = Duration::from_secs(10);

@@ -3,9 +3,11 @@
 
 use std::collections::BTreeSet;
 
-use hustings::observer::ConditionKind::{self, JobFailing, JobGaveUp, JobMissed, WorkFailing};
+use hustings::internal::conditions::ConditionKind::{
+    self, JobFailing, JobGaveUp, JobMissed, WorkFailing,
+};
 
-use hustings::status::ConditionCause;
+use hustings::internal::codes::ConditionCause;
 
 use super::health::is_of_jobs;
 use super::lines::{Form, Line};

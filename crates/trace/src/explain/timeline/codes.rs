@@ -4,13 +4,11 @@
 //! literal is a code of the reader's own, or one that the library does not offer as a constant.
 
 use crate::{Name, SignOfLife, legacy};
-use hustings::event::{
-    self, Alarm, LeadershipEnd, LossOfLeader, Outcome, Revocation, TransferCause,
+use hustings::internal::codes::{
+    self as library, Alarm, HandoverReason, JobAction, JobReason, LeadershipEnd, LossOfLeader,
+    Outcome, RequestsCode, Revocation, StopCode, TransferCause, WaitCode, Willingness,
 };
-use hustings::internal::codes::StopCode;
 use hustings::internal::conditions::ConditionKind;
-use hustings::message::{self, HandoverReason, Willingness};
-use hustings::status::{self, JobAction, JobReason, RequestsCode, WaitCode};
 
 /// Declares enums of codes. `Other` keeps a code that no rule needs, or that a later release adds.
 macro_rules! codes {
@@ -93,14 +91,14 @@ codes! {
 
     /// The reason why a member gave up its leader, or campaigned.
     pub(crate) enum Trigger {
-        ConnectionLost = event::Trigger::ConnectionLost.code(),
+        ConnectionLost = library::Trigger::ConnectionLost.code(),
         /// Why a member campaigned.
-        LeaderResigned = event::Trigger::LeaderResigned.code(),
-        Manual = event::Trigger::Manual.code(),
+        LeaderResigned = library::Trigger::LeaderResigned.code(),
+        Manual = library::Trigger::Manual.code(),
         /// Why a member gave up its leader.
         Resigned = LossOfLeader::Resigned.code(),
         Timeout = LossOfLeader::Timeout.code(),
-        Transfer = event::Trigger::Transfer.code(),
+        Transfer = library::Trigger::Transfer.code(),
     }
 
     /// The end of one candidate's election.
@@ -121,15 +119,15 @@ codes! {
         Crashed = JobReason::Crashed.code(),
         Delayed = JobReason::Delayed.code(),
         Overrun = JobReason::Overrun.code(),
-        Failed = status::JobOutcome::Failed.code(),
-        Interrupted = status::JobOutcome::Interrupted.code(),
+        Failed = library::JobOutcome::Failed.code(),
+        Interrupted = library::JobOutcome::Interrupted.code(),
         Missed = "missed",
         Paused = JobReason::Paused.code(),
         PlannedStop = JobReason::PlannedStop.code(),
-        Stopped = status::JobOutcome::Stopped.code(),
-        Succeeded = status::JobOutcome::Succeeded.code(),
-        TimedOut = status::JobOutcome::TimedOut.code(),
-        Unknown = status::JobOutcome::Unknown.code(),
+        Stopped = library::JobOutcome::Stopped.code(),
+        Succeeded = library::JobOutcome::Succeeded.code(),
+        TimedOut = library::JobOutcome::TimedOut.code(),
+        Unknown = library::JobOutcome::Unknown.code(),
     }
 
     /// An operator's order about a job.
@@ -162,10 +160,10 @@ codes! {
     /// An alarm, a condition, or the reason why a member did not reach a peer.
     pub(crate) enum Problem {
         Amnesiac = Alarm::Amnesiac.code(),
-        NotAVoter = message::Reason::NotAVoter.code(),
+        NotAVoter = library::Reason::NotAVoter.code(),
         /// The wrong member replied to a call.
         AnsweredByAnother = "answered_by_another",
-        ClusterExists = "cluster_exists",
+        ClusterExists = ConditionKind::ClusterExists.code(),
         Closed = "connection_closed",
         Refused = "connection_refused",
         DifferentTiming = Alarm::DifferentTiming.code(),
@@ -180,14 +178,14 @@ codes! {
         NotAMember = Alarm::NotAMember.code(),
         OtherBootstrap = Alarm::OtherBootstrap.code(),
         /// A condition, or a reply from another cluster.
-        OtherCluster = "other_cluster",
+        OtherCluster = ConditionKind::OtherCluster.code(),
         /// A node runs on an outdated copy of its disk.
         Outlived = Alarm::Outlived.code(),
         /// The peer did not reply in time.
         Silent = "silent",
-        StorageError = message::Reason::StorageError.code(),
+        StorageError = library::Reason::StorageError.code(),
         Tls = "tls",
-        TooFar = "too_far",
+        TooFar = ConditionKind::TooFar.code(),
         /// No failure: the request's span ended before a reply.
         Unanswered = "unanswered",
         /// The leader's heartbeats stopped.
@@ -196,9 +194,9 @@ codes! {
         Unresolved = "unresolved",
         UnsupportedVersion = Alarm::UnsupportedVersion.code(),
         Untried = "untried",
-        WaitsForMembers = "waits_for_members",
+        WaitsForMembers = ConditionKind::WaitsForMembers.code(),
         /// The condition for `Misaddressed` calls.
-        WrongAddress = "wrong_address",
+        WrongAddress = ConditionKind::WrongAddress.code(),
         /// The alarm for a message from another cluster.
         WrongCluster = Alarm::WrongCluster.code(),
     }

@@ -9,8 +9,8 @@ use super::range_index::RangeIndex;
 use crate::event::Event;
 use crate::moment::Moment;
 use crate::{Condition, Fact, Name, Role, SignOfLife};
+use hustings::internal::codes::ConditionCause;
 use hustings::internal::conditions::{ConditionKind, Severity};
-use hustings::status::ConditionCause;
 
 /// The end of a condition that holds at the end of the evidence.
 const NEVER: Moment = Moment(u64::MAX);

@@ -8,7 +8,7 @@ use super::thinned::ThinnedLoop;
 use crate::event::Event;
 use crate::moment::Moment;
 use crate::{Fact, Name, Role, SignOfLife, legacy};
-use hustings::status::ConditionCause;
+use hustings::internal::codes::ConditionCause;
 
 /// The longest gap in the records of a running, leaderless member that writes no signs of life. It
 /// still writes a summary once a minute.

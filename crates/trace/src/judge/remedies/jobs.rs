@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use hustings::observer::ConditionKind::{
+use hustings::internal::codes::{ConditionCause, RequestsCode, WaitCode};
+use hustings::internal::conditions::ConditionKind::{
     self, CommandFailing, JobFailing, JobGaveUp, JobMissed, JobOverdue, JobPaused, JobRetrying,
     WorkAbsent, WorkFailing, WorkSilent, WorkStalled, WorkStuck,
 };
-use hustings::status::{ConditionCause, RequestsCode, WaitCode};
 
 use crate::Name;
 use crate::advice::{self, Advice, Case, Command, Losses, Restart, Situation, only};

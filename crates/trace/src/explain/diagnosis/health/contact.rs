@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use hustings::observer::ConditionKind::StorageSlow;
+use hustings::internal::conditions::ConditionKind::StorageSlow;
 
 use crate::explain::timeline::{Era, Event, History, Problem, SILENCE_MAX};
 use crate::judge::{Absence, Presence};

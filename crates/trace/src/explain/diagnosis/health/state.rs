@@ -3,8 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use hustings::observer::ConditionKind;
-use hustings::status::{Code, Coded, ConditionCause};
+use hustings::internal::codes::{Code, Coded, ConditionCause};
+use hustings::internal::conditions::ConditionKind;
 
 use super::contact::Contact;
 use crate::explain::diagnosis::applications::DownApplications;
