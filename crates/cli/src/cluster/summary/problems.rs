@@ -45,11 +45,7 @@ pub(crate) fn describe(group: &Group, health: &Health, entry: &Entry<'_>) -> Str
     let members = BTreeSet::from_iter(entry.problems.iter().filter_map(|it| it.node.as_deref()));
     let mut text = heading(entry, &members, group.is_single());
 
-    let mut messages = messages(group, health, entry, members.len());
-    if messages.len() > MESSAGES_MAX + 1 {
-        let rest = messages.split_off(MESSAGES_MAX).len();
-        messages.push(format!("{rest} more messages are in --json"));
-    }
+    let messages = messages(group, health, entry, members.len());
     match &messages[..] {
         [only] if members.is_empty() => text += &format!(": {only}"),
         all => text.extend(all.iter().map(|message| format!("\n  {message}"))),
@@ -111,6 +107,11 @@ fn messages(group: &Group, health: &Health, entry: &Entry<'_>, members: usize) -
             true => message,
             false => format!("{}: {message}", listed(&nodes)),
         });
+    }
+
+    if lines.len() > MESSAGES_MAX + 1 {
+        let rest = lines.split_off(MESSAGES_MAX).len();
+        lines.push(format!("{rest} more messages are in --json"));
     }
     if has_first(health, entry, is_of_losses) {
         lines.extend(lost);

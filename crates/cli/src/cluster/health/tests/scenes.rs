@@ -124,7 +124,7 @@ pub(super) const SCENES: &[Scene] = &[
     Scene {
         name: "a removed member is started again",
         fault: step!(restart_removed),
-        raises: &[NotAMember],
+        raises: &[NotAMember, UnknownNode],
         commands: &["add-member"],
         ..USUAL
     },

@@ -260,7 +260,7 @@ fn jobs(node: &NodeId, world: &Arc<Mutex<World>>) -> Vec<Job> {
 
     let mut jobs = vec![
         scheduled("tick", "2s"),
-        scheduled("report", "0 * * * *").attempts(2),
+        scheduled("report", "0 * * * *").attempts(1),
         scheduled("upload", "0 * * * *").retry_for(Duration::from_mins(30)),
         scheduled("monthly", RARELY),
         Job::continuous("consumer", move |lead| consume(lead, of_consumer.clone())),
