@@ -367,13 +367,12 @@ impl<'t> FactReader<'t> {
 
     fn event_fact(&mut self, name: &str) -> Option<Fact> {
         let attributes = self.attributes;
-        let entry = || attributes.entry("raft.log");
         Some(match name {
             "raft.vote.received" => self.vote_received()?,
             "raft.started" => Fact::Started {
                 amnesiac: attributes.flag("raft.amnesiac")?,
                 quarantine: attributes.seconds("raft.quarantine")?,
-                last: entry(),
+                last: attributes.entry("raft.log"),
             },
             "raft.stopped" => Fact::Stopped { cause: None },
             "raft.role.changed" => Fact::RoleChanged {
@@ -426,6 +425,15 @@ impl<'t> FactReader<'t> {
             "raft.work.started" => Fact::WorkStarted,
             "raft.work.ended" => Fact::WorkEnded { term: attributes.number("raft.term.work")? },
             "raft.transfer.ended" => self.transfer_ended()?,
+            _ => self.log_fact(name)?,
+        })
+    }
+
+    /// Reads an event of the replicated log.
+    fn log_fact(&mut self, name: &str) -> Option<Fact> {
+        let attributes = self.attributes;
+        let entry = || attributes.entry("raft.log");
+        Some(match name {
             "raft.record.appended" => Fact::Appended {
                 entry: entry()?,
                 parent: None,
