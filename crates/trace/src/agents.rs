@@ -40,6 +40,7 @@ pub(super) mod worker_states;
 mod workflows;
 
 pub use act::{Act, Kind, Link};
+pub(super) use act::{Relation, SpanKey};
 pub(super) use ancestors::Ancestors;
 pub use cascades::Cascades;
 pub(super) use collector::Collector;

@@ -82,7 +82,7 @@ pub(super) struct Labels {
 
 /// The identity of a span. A span id is unique only within its trace.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
-pub(super) struct SpanKey {
+pub(crate) struct SpanKey {
     pub(super) trace: u128,
     pub(super) id: u64,
 }
@@ -101,7 +101,7 @@ pub struct Link {
 
 /// The values of [`Link::relation`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Relation {
+pub(crate) enum Relation {
     TriggeredBy,
     ResumedFrom,
     DelegatedBy,
@@ -199,11 +199,11 @@ impl Act {
         }
     }
 
-    pub(super) fn key(&self) -> SpanKey {
+    pub(crate) fn key(&self) -> SpanKey {
         SpanKey { trace: self.trace, id: self.id }
     }
 
-    pub(super) fn parent_key(&self) -> SpanKey {
+    pub(crate) fn parent_key(&self) -> SpanKey {
         SpanKey { trace: self.trace, id: self.parent }
     }
 
@@ -217,13 +217,27 @@ impl Act {
     }
 
     /// Returns the `cluster/group` of its leader.
-    pub(super) fn group(&self) -> Option<&str> {
+    pub(crate) fn group(&self) -> Option<&str> {
         election_id::group(self.election.as_ref()?)
     }
 
     /// Returns the term of its leader, as text.
     pub(crate) fn term(&self) -> Option<&str> {
         self.election.as_deref().map(election_id::term)
+    }
+
+    /// Returns the term of its leader, if the election id has a number for it.
+    pub(crate) fn term_number(&self) -> Option<u64> {
+        self.term()?.parse().ok()
+    }
+
+    /// Returns the leader that had the task before this resumption. The span has it as
+    /// `planner-0/fence 4`.
+    pub(crate) fn former_leader(&self) -> Option<&str> {
+        if self.kind != Kind::Resumed {
+            return None;
+        }
+        self.detail.as_deref()?.split('/').next()
     }
 
     pub(super) fn leader(&self) -> Option<&Name> {
@@ -261,7 +275,7 @@ impl Act {
     }
 
     /// Whether the task as a whole waited, as opposed to one agent.
-    pub(super) fn is_stall(&self) -> bool {
+    pub(crate) fn is_stall(&self) -> bool {
         self.kind == Kind::Waited && self.by.is_none()
     }
 
@@ -308,11 +322,11 @@ impl Labels {
 }
 
 impl Link {
-    pub(super) fn target(&self) -> SpanKey {
+    pub(crate) fn target(&self) -> SpanKey {
         SpanKey { trace: self.trace, id: self.id }
     }
 
-    pub(super) fn is(&self, relation: Relation) -> bool {
+    pub(crate) fn is(&self, relation: Relation) -> bool {
         self.relation == relation.code()
     }
 
@@ -323,7 +337,7 @@ impl Link {
 }
 
 impl Relation {
-    pub(super) fn code(self) -> &'static str {
+    pub(crate) fn code(self) -> &'static str {
         match self {
             Relation::TriggeredBy => "triggered_by",
             Relation::ResumedFrom => "resumed_from",

@@ -1,15 +1,10 @@
-//! Describes elections and events in plain text.
+//! Describes elections and downtimes in plain text.
 
-use std::fmt::Display;
-use std::time::Duration;
-
-use super::GroupChart;
 use super::downtime::Downtime;
-use super::election::Election;
-use crate::explain::{
-    Answer, Campaign, ElectionOutcome, IncidentKind, Problem, Round, Trigger, spoken,
-};
-use crate::{Ballot, Fact, Name, OrderBy, Role, plain, printable};
+use super::election::{Election, Row};
+use super::group::GroupChart;
+use crate::explain::{Answer, Campaign, ElectionOutcome, IncidentKind, Trigger};
+use crate::{Ballot, Name, OrderBy, plain};
 
 pub(super) fn ballot(ballot: Ballot) -> &'static str {
     match ballot {
@@ -18,63 +13,70 @@ pub(super) fn ballot(ballot: Ballot) -> &'static str {
     }
 }
 
-fn role(role: Role) -> String {
-    plain(role.code())
-}
-
-/// Returns the CSS class and the text of a voter's answer.
-pub(super) fn answer(answer: &Answer) -> (&'static str, String) {
+pub(super) fn answer(answer: &Answer) -> String {
     match answer {
-        Answer::Granted => ("yes", "granted".to_owned()),
-        Answer::Late => ("lost", "granted late".to_owned()),
-        Answer::Uncounted => ("lost", "granted, not counted".to_owned()),
-        Answer::Refused(_, Some(other)) => ("no", format!("voted for {other}")),
-        Answer::Refused(reason, None) => ("no", plain(reason)),
-        Answer::Failed(error) => ("lost", plain(error)),
-        Answer::Unanswered => ("lost", "no answer in time".to_owned()),
+        Answer::Granted => "granted".to_owned(),
+        Answer::Late => "granted late".to_owned(),
+        Answer::Uncounted => "granted, not counted".to_owned(),
+        Answer::Refused(_, Some(other)) => format!("voted for {other}"),
+        Answer::Refused(reason, None) => plain(reason),
+        Answer::Failed(error) => plain(error),
+        Answer::Unanswered => "no answer in time".to_owned(),
     }
 }
 
-pub(super) fn round(round: &Round, times: usize) -> String {
+/// `a: pre-vote T7 ×3`.
+pub(super) fn row(row: &Row<'_>) -> String {
+    let Row { round, times } = *row;
     let times = if times > 1 { format!(" ×{times}") } else { String::new() };
     format!("{}: {} T{}{times}", round.candidate, ballot(round.ballot), round.term)
 }
 
 pub(super) fn headline(election: &Election) -> String {
-    let Some(name) = election.won.as_ref().map(|era| &era.leader) else {
-        let open = if election.is_open() { ", ongoing" } else { "" };
-        return match election.incident.as_ref().map(|incident| &incident.kind) {
-            Some(IncidentKind::Change { .. }) => "No new leader: the outage is ongoing".to_owned(),
-            Some(IncidentKind::Apart(member)) => {
-                format!("{member} loses contact with the leader{open}")
-            }
-            Some(IncidentKind::Member(member)) if election.is_clean_stop => {
-                let verb = if election.is_open() { "shuts down" } else { "restarts" };
-                format!("{member} {verb}")
-            }
-            Some(IncidentKind::Member(member)) => format!("Incident on {member}{open}"),
-            None => "No leader is elected".to_owned(),
-        };
-    };
+    let Some(won) = &election.won else { return headline_without_winner(election) };
+    let name = &won.leader;
     if let Some(obstacle) = &election.obstacle {
         return format!("{obstacle}; then {name} is elected");
     }
 
-    let own = election.campaigns.iter().rfind(|campaign| campaign.candidate == *name);
-    let is_transfer =
-        own.and_then(|own| own.trigger.as_ref()).map(Trigger::of) == Some(Trigger::Transfer);
     match election.previous.as_ref().map(|era| &era.leader) {
         Some(previous) if previous == name => format!("{name} is elected again"),
-        Some(previous) if is_transfer => format!("{previous} hands over to {name}"),
+        Some(previous) if is_transfer(election, name) => format!("{previous} hands over to {name}"),
         Some(previous) => format!("{name} takes over from {previous}"),
         None => format!("{name} is elected"),
     }
 }
 
+fn headline_without_winner(election: &Election) -> String {
+    let Some(incident) = &election.incident else { return "No leader is elected".to_owned() };
+    let open = if election.is_open() { ", ongoing" } else { "" };
+    match &incident.kind {
+        IncidentKind::Change { .. } => "No new leader: the outage is ongoing".to_owned(),
+        IncidentKind::Apart(member) => format!("{member} loses contact with the leader{open}"),
+        IncidentKind::Member(member) if election.is_clean_stop => {
+            let verb = if election.is_open() { "shuts down" } else { "restarts" };
+            format!("{member} {verb}")
+        }
+        IncidentKind::Member(member) => format!("Incident on {member}{open}"),
+    }
+}
+
+/// Whether the former leader asked `winner` for its last campaign.
+fn is_transfer(election: &Election, winner: &Name) -> bool {
+    let last = election.campaigns.iter().rfind(|campaign| campaign.candidate == *winner);
+    let trigger = last.and_then(|campaign| campaign.trigger.as_ref());
+    trigger.map(Trigger::of) == Some(Trigger::Transfer)
+}
+
 pub(super) fn title(election: &Election) -> String {
-    let term = election.term().map(|term| format!("Term {term}: ")).unwrap_or_default();
-    let outage = election.outage.as_ref().map(|(_, took)| format!(", {took} without a leader"));
-    format!("{term}{}{}", headline(election), outage.unwrap_or_default())
+    let mut title = headline(election);
+    if let Some(term) = election.term() {
+        title = format!("Term {term}: {title}");
+    }
+    if let Some(outage) = &election.outage {
+        title += &format!(", {} without a leader", outage.figure);
+    }
+    title
 }
 
 pub(super) fn downtime_headline(downtime: &Downtime) -> String {
@@ -114,7 +116,7 @@ fn counted(count: usize, noun: &str) -> String {
     }
 }
 
-fn trigger(code: &str) -> String {
+pub(super) fn trigger(code: &str) -> String {
     match code {
         "startup" => "no leader since the start".to_owned(),
         "connection_lost" => "connection to the leader lost".to_owned(),
@@ -142,266 +144,49 @@ pub(super) fn summary(election: &Election) -> String {
     let mut all: Vec<&Campaign> = election.campaigns.iter().collect();
     all.order_by_key(|campaign| &campaign.candidate);
 
-    let mut results: Vec<String> = Vec::new();
+    let mut results = Vec::new();
     for own in all.chunk_by(|one, other| one.candidate == other.candidate) {
-        let first = own[0];
-        let last = own[own.len() - 1];
-        let end = last.outcome.as_ref().map(ElectionOutcome::of);
-        let end = end.or(last.elected.map(|_| ElectionOutcome::Won));
-        let is_decided = matches!(end, Some(ElectionOutcome::Won | ElectionOutcome::Lost));
-        let round = if is_decided { last.rounds.last() } else { None };
-        let votes = round.and_then(|round| {
-            let (yes, (_, all)) = round.granted.zip(round.quorum)?;
-            Some(format!(" with {yes} of {all} {}s", ballot(round.ballot)))
-        });
-
-        // A candidate also counts the attempts that its journal leaves out.
-        let tries = last.attempt.saturating_sub(first.attempt).saturating_add(1);
-        let tries = tries.max(own.len() as u64);
-        let tries = if tries > 1 { format!(" ({tries} tries)") } else { String::new() };
-
-        let name = &last.candidate;
-        let votes = votes.unwrap_or_default();
-        let code = end.as_ref().map_or("campaigned", ElectionOutcome::code);
+        let end = end_of(own[own.len() - 1]);
         let position = if end == Some(ElectionOutcome::Won) { 0 } else { results.len() };
-        results.insert(position, format!("{name} {}{votes}{tries}", outcome(code)));
+        results.insert(position, candidate_result(own, end.as_ref()));
     }
+    let results = results.join("; ");
 
-    let first = election.campaigns.iter().find_map(|campaign| campaign.trigger.as_ref());
-    let why = first.map(|code| format!("{}: ", trigger(code))).unwrap_or_default();
-    why + &results.join("; ")
-}
-
-impl Fact {
-    /// Describes this event as text. `term` is the recording node's term after the event, if known.
-    #[must_use]
-    pub fn told(&self, term: Option<u64>) -> String {
-        event(self, &clause(" T", term))
+    match election.campaigns.iter().find_map(|campaign| campaign.trigger.as_ref()) {
+        Some(code) => format!("{}: {results}", trigger(code)),
+        None => results,
     }
 }
 
-#[allow(clippy::too_many_lines, reason = "a table")]
-fn event(fact: &Fact, in_term: &str) -> String {
-    match fact {
-        Fact::Started { amnesiac, quarantine, .. } => {
-            let withholds = clause(", withholds votes for ", positive(Some(*quarantine)));
-            let disk = if *amnesiac { ", cannot vote until its disk is admitted" } else { "" };
-            format!("starts{withholds}{disk}")
-        }
-        Fact::Stopped { cause } => format!("stops{}", after_colon(cause.as_ref())),
-        Fact::RoleChanged { to: Role::Stopped, .. } => "shuts down".to_owned(),
-        Fact::RoleChanged { to, .. } => format!("becomes {}", role(*to)),
-        Fact::TermAdvanced { from } => format!("enters{in_term} from T{from}"),
-        Fact::WorkStarted => "work starts".to_owned(),
-        Fact::WorkEnded { term } => format!("work of T{term} ends"),
-        Fact::Paused { lag } => format!("stalled for {}", spoken(*lag)),
-        Fact::Alarm { alarm, about: None } => format!("alarm: {}", plain(alarm)),
-        Fact::Alarm { alarm, about: Some(about) } => format!("alarm: {} ({about})", plain(alarm)),
-        Fact::WillingnessChanged { willingness, why } => {
-            format!("willingness to lead: {}{}", plain(willingness), after_colon(why.as_ref()))
-        }
-        Fact::StepLost { task, step, attempt, .. } => {
-            format!("finds attempt {attempt} of step {step} of task {task} without an outcome")
-        }
-        Fact::CollectiveState { status, members } if members.is_empty() => {
-            format!("reports status {:?}", status.as_deref().unwrap_or_default())
-        }
-        Fact::CollectiveState { status: None, members } => format!("sees {}", list(members)),
-        Fact::CollectiveState { status: Some(status), members } => {
-            format!("reports status {status:?}; sees {}", list(members))
-        }
-        Fact::HeartbeatGap { peer, gap } => {
-            format!("no heartbeat{} for {}", clause(" from ", peer.as_ref()), spoken(*gap))
-        }
-        Fact::Alive(sign) => format!("is alive as {}{in_term}", role(sign.role)),
-        Fact::PeerLost { peer, cause, .. } => {
-            format!("loses contact with {peer}: {}", plain(cause))
-        }
-        Fact::Stopping { reason, detail: None } => format!("begins to stop: {}", plain(reason)),
-        Fact::Stopping { detail: Some(text), .. } => format!("begins to stop: {}", printable(text)),
-        Fact::StartFailed { error, .. } => format!("cannot start: {}", printable(error)),
-        Fact::CommandStarted => "starts its command".to_owned(),
-        Fact::CommandExited { exit } => format!("its command ended: {}", printable(exit)),
-        Fact::HolderKilled { pid, term, .. } => {
-            format!("kills process {pid}, whose work of T{term} did not end")
-        }
-        Fact::WorkOutcome { term, failure: None, .. } => format!("work of T{term} finished"),
-        Fact::WorkOutcome { term, failure: Some(failure), .. } => {
-            format!("work of T{term} failed: {}", printable(failure))
-        }
-        Fact::WorkStalled { term, holds: false, .. } => {
-            format!("work of T{term} shows progress again")
-        }
-        Fact::WorkStalled { term, silent_for, .. } => {
-            format!("work of T{term} has shown no progress for {}", spoken(*silent_for))
-        }
-        Fact::Handover { reason } => format!("gives up leadership: {}", plain(reason)),
-        Fact::HandoverReceived { from, reason, .. } => {
-            format!("learns why {from} gave up leadership: {}", plain(reason))
-        }
-        Fact::WorkDropped { term, cause, .. } => format!("drops work of T{term}: {}", plain(cause)),
-        Fact::PeerRegained { peer } => format!("reaches {peer} again"),
-        Fact::Condition(it) if it.holds => format!("warns: {}", it.text),
-        Fact::Condition(it) => format!("condition ended: {}", plain(&it.condition)),
-        Fact::JobAttempt(attempt) => attempt.to_string(),
-        Fact::JobDeclared { job, schedule, before } => match (schedule, before) {
-            (Some(now), Some(before)) => format!("declares job {job} as {now} (was {before})"),
-            (Some(schedule), None) => format!("declares the new job {job} as {schedule}"),
-            (None, _) => format!("does not declare job {job}"),
-        },
-        Fact::JobWaiting { job, waits_for, until: Some(until) } => {
-            format!("job {job} waits for: {}, until {until}", plain(waits_for))
-        }
-        Fact::JobWaiting { job, waits_for, until: None } => {
-            format!("job {job} waits for: {}", plain(waits_for))
-        }
-        Fact::Requests { state, error, .. } => {
-            format!("requests: {}{}", plain(state), clause(": ", error.as_ref()))
-        }
-        Fact::JobLost { job, due, count: 1, reason, uncertain, .. } => {
-            let doubt = if *uncertain { "; it may have done its work" } else { "" };
-            format!("job {job} lost the run due {due}: {}{doubt}", plain(reason))
-        }
-        Fact::JobLost { job, first, due, count, reason, .. } => {
-            format!("job {job} lost {count} runs, due {first} to {due}: {}", plain(reason))
-        }
-        Fact::JobOrdered { job, id, action, by, due } => {
-            format!(
-                "commits order {id} by {by}: {action} job {job}{}",
-                clause(", due ", due.as_ref())
-            )
-        }
-        Fact::RoutineCommits { .. } => "replicates the job table".to_owned(),
-        Fact::Thinned { .. } => "repeats were thinned up to here".to_owned(),
-        Fact::Repeated { events, .. } => format!("{events} repeated events omitted"),
-        Fact::Dropped { events } => format!("{events} events dropped: the journal queue was full"),
-        Fact::Other { name } => plain(name.trim_start_matches("raft.")).replace('.', " "),
-        Fact::ElectionStarted { attempt, trigger, timeout, previous, contact_age } => {
-            let mut text = format!("campaigns: {}", self::trigger(trigger));
-            text += &clause(" after ", timeout.map(|timeout| spoken(timeout.elapsed)));
-            if let (Some((leader, term)), Some(age)) = (previous, contact_age) {
-                text += &format!(", leader {leader} of T{term} last heard {} ago", spoken(*age));
-            }
-            if *attempt > 1 { text + &format!(", attempt {attempt}") } else { text }
-        }
-        Fact::RoundStarted { ballot: kind, term, quorum, voters, .. } => {
-            format!("{} for T{term}: {quorum} of {voters} needed", ballot(*kind))
-        }
-        Fact::RoundEnded { ballot: kind, won, granted, denied, unanswered, .. } => {
-            let won = won.map_or("over", |won| if won { "won" } else { "not won" });
-            let counts = [(granted, "granted"), (denied, "refused"), (unanswered, "unanswered")];
-            let counts = counts.iter().filter_map(|(n, what)| n.map(|n| format!("{n} {what}")));
-            format!("{} {won}: {}", ballot(*kind), counts.collect::<Vec<_>>().join(", "))
-        }
-        Fact::ElectionEnded { outcome, lost_to, retry_in, .. } => {
-            let again = clause(", retries in ", retry_in.map(spoken));
-            format!("campaign ends: {}{}{again}", plain(outcome), clause(" to ", lost_to.as_ref()))
-        }
-        Fact::VoteRequested { ballot: kind, voter, term, .. } => {
-            format!("asks {voter} for a {} in T{term}", ballot(*kind))
-        }
-        Fact::VoteCast { granted: true, ballot: kind, candidate, term, remaining, .. } => {
-            let rest = clause(", former lease ends in ", positive(*remaining));
-            format!("grants {candidate} a {} in T{term}{rest}", ballot(*kind))
-        }
-        Fact::VoteCast { ballot: kind, candidate, term, reason, remaining, voted_for, .. } => {
-            let (_, why) = answer(&Answer::Refused(reason.clone(), voted_for.clone()));
-            let rest = clause(", for another ", positive(*remaining));
-            format!("refuses {candidate} a {} in T{term}: {why}{rest}", ballot(*kind))
-        }
-        Fact::VoteCounted { ballot: kind, voter, granted, reason, counted, .. } => {
-            let kind = ballot(*kind);
-            let late = if *counted == Some(false) { ", not counted" } else { "" };
-            match granted {
-                true => format!("receives a {kind} from {voter}{late}"),
-                false => format!("is refused a {kind} by {voter}: {}{late}", plain(reason)),
-            }
-        }
-        Fact::CallFailed { to, error, .. } if Problem::of(error) == Problem::Unanswered => {
-            format!("stops waiting for {to}")
-        }
-        Fact::CallFailed { to, error, .. } => format!("cannot reach {to}: {}", plain(error)),
-        Fact::Elected { barrier } if barrier.is_zero() => format!("is elected leader{in_term}"),
-        Fact::Elected { barrier } => {
-            format!("is elected leader{in_term}, former leases end in {}", spoken(*barrier))
-        }
-        Fact::Established { leaderless: None, .. } => "establishes its leadership".to_owned(),
-        Fact::Established { leaderless: Some(gap), .. } => {
-            format!("establishes its leadership, after {} without a leader", spoken(*gap))
-        }
-        Fact::Exclusive { after } => {
-            format!("holds the exclusive lease, {} after its election", spoken(*after))
-        }
-        Fact::GuardRevoked { cause, .. } => {
-            format!("may no longer act as leader: {}", plain(cause))
-        }
-        Fact::LeadershipEnded { term, cause, lasted, missing, .. } => {
-            let missing = clause(", no response from: ", missing.first().map(|_| list(missing)));
-            let (lasted, cause) = (spoken(*lasted), plain(cause));
-            format!("leadership of T{term} ends after {lasted}: {cause}{missing}")
-        }
-        Fact::Resigned { term } => format!("resigns from T{term}"),
-        Fact::LeaderKnown { leader, .. } => format!("follows leader {leader}{in_term}"),
-        Fact::LeaderLost { leader, term, contact_age, cause } => format!(
-            "loses leader {leader} of T{term}: {}, last heard {} ago",
-            plain(cause),
-            spoken(*contact_age)
-        ),
-        Fact::Leaderless { lasted, cause, leader, .. } => {
-            let (lasted, cause) = (spoken(*lasted), plain(cause));
-            format!("was without a leader for {lasted} ({cause}), until {leader} led")
-        }
-        Fact::TransferStarted { to, cause } => {
-            format!("hands over to {to}{}", after_colon(cause.as_ref()))
-        }
-        Fact::TransferEnded { to, outcome } => format!("handover to {to}: {}", plain(outcome)),
-        Fact::Appended { entry, cause, .. } => format!("appends record {entry}: {}", plain(cause)),
-        Fact::Accepted { entry, from, .. } => format!("accepts record {entry} from {from}"),
-        Fact::Adopted { entry, from } => format!("adopts record {entry} from {from}"),
-        Fact::Acknowledged { leader, accepted: true, .. } => {
-            format!("sends an acknowledgement to {leader}")
-        }
-        Fact::Acknowledged { leader, reason, .. } => format!("refuses {leader}: {}", plain(reason)),
-        Fact::AcknowledgementReceived { follower, accepted: true, .. } => {
-            format!("receives an acknowledgement from {follower}")
-        }
-        Fact::AcknowledgementReceived { follower, reason, .. } => {
-            format!("is refused by {follower}: {}", plain(reason))
-        }
-        Fact::Committed { entry } => format!("commits record {entry}"),
-        Fact::MembersChanged { voters, non_voters, .. } => {
-            let others = clause(", non-voters: ", non_voters.first().map(|_| list(non_voters)));
-            format!("members: {}{others}", list(voters))
-        }
-        Fact::PersistStarted { causes, .. } => {
-            let causes: Vec<String> = causes.iter().map(|cause| plain(cause)).collect();
-            format!("writes to disk: {}", causes.join(", "))
-        }
-        Fact::PersistEnded { took, error: None, .. } => {
-            format!("disk write completes after {}", spoken(*took))
-        }
-        Fact::PersistEnded { took, error: Some(error), .. } => {
-            format!("disk write fails after {}: {}", spoken(*took), plain(error))
-        }
-        Fact::PersistStalled { outstanding } => {
-            format!("disk write pending for {}", spoken(*outstanding))
-        }
+/// Returns how a campaign ended. The record of its election is enough to show a win.
+fn end_of(campaign: &Campaign) -> Option<ElectionOutcome> {
+    match &campaign.outcome {
+        Some(code) => Some(ElectionOutcome::of(code)),
+        None if campaign.elected.is_some() => Some(ElectionOutcome::Won),
+        None => None,
     }
 }
 
-fn after_colon(text: Option<&Name>) -> String {
-    clause(": ", text.map(|text| plain(text)))
-}
+/// `a won with 2 of 3 votes (4 tries)`. `own` has the campaigns of one candidate, at least one.
+fn candidate_result(own: &[&Campaign], end: Option<&ElectionOutcome>) -> String {
+    let first = own[0];
+    let last = own[own.len() - 1];
+    let code = end.map_or("campaigned", ElectionOutcome::code);
+    let mut text = format!("{} {}", last.candidate, outcome(code));
 
-/// Returns `value` prefixed with `before`, or an empty string without a value.
-fn clause(before: &str, value: Option<impl Display>) -> String {
-    value.map(|value| format!("{before}{value}")).unwrap_or_default()
-}
+    if let Some(ElectionOutcome::Won | ElectionOutcome::Lost) = end
+        && let Some(round) = last.rounds.last()
+        && let Some(granted) = round.granted
+        && let Some((_, voters)) = round.quorum
+    {
+        text += &format!(" with {granted} of {voters} {}s", ballot(round.ballot));
+    }
 
-fn positive(duration: Option<Duration>) -> Option<String> {
-    duration.filter(|duration| !duration.is_zero()).map(spoken)
-}
-
-fn list(names: &[Name]) -> String {
-    names.iter().map(Name::to_string).collect::<Vec<_>>().join(", ")
+    // A candidate also counts the attempts that its journal leaves out.
+    let counted = last.attempt.saturating_sub(first.attempt).saturating_add(1);
+    let tries = counted.max(own.len() as u64);
+    if tries > 1 {
+        text += &format!(" ({tries} tries)");
+    }
+    text
 }

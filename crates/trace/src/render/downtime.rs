@@ -94,9 +94,10 @@ pub(super) fn diagnose(reviewer: &Reviewer<'_>, downtimes: &mut Vec<Downtime>) -
         // A review is that of the nearest incident, which need not be this gap.
         let review = reviewer.at(Moment(downtime.time.from));
         let gap = review.gap.as_ref().filter(|gap| gap.from.0 == downtime.time.from);
-        downtime.review = gap.map(|gap| Reviewed::of(&review, gap.length()));
+        downtime.review = gap.map(|gap| Reviewed::of(&review, &gap.length()));
     }
 
+    // The list is still in the order of rank, so the least important are dropped.
     let mut without_election = 0;
     downtimes.retain(|downtime| {
         without_election += usize::from(downtime.leader_changes == 0);
@@ -108,10 +109,17 @@ pub(super) fn diagnose(reviewer: &Reviewer<'_>, downtimes: &mut Vec<Downtime>) -
 
 /// Returns when the work first began, if the evidence opens with a cold start that had no fault.
 pub(super) fn first_start_end(history: &History, reviewer: &Reviewer<'_>) -> Option<Moment> {
-    let gap = history.gaps.first().filter(|gap| gap.before.is_none() && gap.after.is_some())?;
+    let gap = history.gaps.first()?;
+    let is_first_and_over = gap.before.is_none() && gap.after.is_some();
+    if !is_first_and_over || gap.has_fault() {
+        return None;
+    }
+
+    // A review is that of the nearest incident, which need not be this gap.
     let review = reviewer.at(gap.from);
-    let is_start = review.explanation.as_ref()?.cause.cause == Cause::ColdStart;
-    (is_start && !gap.has_fault() && review.gap?.from == gap.from).then_some(gap.until)
+    let is_of_gap = review.gap?.from == gap.from;
+    let is_cold_start = review.explanation?.cause.cause == Cause::ColdStart;
+    (is_of_gap && is_cold_start).then_some(gap.until)
 }
 
 impl Downtime {
@@ -169,7 +177,7 @@ fn figure(gap: &Gap) -> String {
 /// Returns the index of the gap that a leader change overlaps, or in which another incident begins.
 fn containing_gap(gaps: &[Gap], election: &Election) -> Option<usize> {
     let start = Band::new(election.time.from, election.time.from);
-    let time = election.outage.as_ref().map_or(start, |(leaderless, _)| *leaderless);
+    let time = election.leaderless().unwrap_or(start);
     let last = gaps.partition_point(|gap| gap.from.0 <= time.to).checked_sub(1)?;
     (gaps[last].until.0 >= time.from).then_some(last)
 }

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use crate::explain::{
     Campaign, Cause, Era, History, Incident, IncidentKind, Moment, Reason, Reviewer, Round, Status,
+    Vote,
 };
 use crate::time::{Band, length};
 use crate::{Ballot, Fact, OrderBy};
@@ -27,8 +28,8 @@ pub(super) struct Election {
     /// The leaderships before and after, if this is a leader change.
     pub(super) previous: Option<Era>,
     pub(super) won: Option<Era>,
-    /// The leaderless time of a leader change, and its length as text.
-    pub(super) outage: Option<(Band, String)>,
+    /// Set if this is a leader change.
+    pub(super) outage: Option<Outage>,
     /// The time without work that this is part of.
     pub(super) downtime: Option<Band>,
     /// Whether this is only a member's orderly shutdown, and its restart if one followed.
@@ -37,50 +38,44 @@ pub(super) struct Election {
     pub(super) obstacle: Option<String>,
 }
 
+/// The leaderless time of a leader change.
+#[derive(Debug)]
+pub(super) struct Outage {
+    pub(super) time: Band,
+    /// The length with its bound, such as `up to 2.64 s`.
+    pub(super) figure: String,
+}
+
+/// A row in the table of votes.
+pub(super) struct Row<'e> {
+    pub(super) round: &'e Round,
+    /// How often the round occurred in succession with the same answers.
+    pub(super) times: usize,
+}
+
+/// Assigns campaigns, which must come in the order of [`date`], to elections.
+struct Assigner<'h> {
+    incidents: &'h [Incident],
+    /// One election for each incident, at the same index, and then those without an incident.
+    elections: Vec<Election>,
+    /// The number of incidents that have begun.
+    begun: usize,
+    /// The indexes of the incidents in progress.
+    open: Vec<usize>,
+    /// The index of the election of the previous campaign.
+    previous: Option<usize>,
+}
+
 /// Returns the elections in time order, with each campaign that had a round assigned to one.
 pub(super) fn elections(history: &History, mut campaigns: Vec<Campaign>) -> Vec<Election> {
-    let incidents = history.incidents();
-    let mut all: Vec<Election> = incidents.iter().map(|one| Election::of(history, one)).collect();
+    campaigns.retain(|campaign| !campaign.rounds.is_empty());
+    campaigns.order_by_key(date);
 
-    // Date a winner by its election: it may have started while the former leader still led.
-    let time_of = |campaign: &Campaign| campaign.elected.unwrap_or(campaign.at);
-    campaigns.order_by_key(time_of);
-
-    // Indexes into `all`, which begins with the incidents: the first incident not yet begun, those
-    // in progress, and the election of the previous campaign.
-    let (mut next, mut open, mut last) = (0, Vec::new(), None::<usize>);
-    for campaign in campaigns.into_iter().filter(|campaign| !campaign.rounds.is_empty()) {
-        // First choice: an incident in progress, preferably a leader change.
-        let now = time_of(&campaign);
-        let begun = incidents.partition_point(|incident| incident.from <= now);
-        open.extend(std::mem::replace(&mut next, begun)..begun);
-        open.retain(|at| incidents[*at].until.is_none_or(|until| now <= until));
-        let within = open.iter().copied().max_by_key(|at| all[*at].outage.is_some());
-
-        // Second choice: the previous election or the next incident, if close and of the same term.
-        let time = Band::new(campaign.at.0, campaign.end().0);
-        let around = Band::new(time.from.saturating_sub(GAP_MAX), time.to.saturating_add(GAP_MAX));
-        let mut near = last.into_iter().chain(Some(begun).filter(|at| *at < incidents.len()));
-        let near =
-            near.find(|at| all[*at].term() == campaign.term() && all[*at].time.meets(around));
-
-        // Otherwise the campaign starts an election without an incident.
-        let at = within.or(near).unwrap_or_else(|| {
-            all.push(Election { time, ..Election::default() });
-            all.len() - 1
-        });
-
-        // An election starts with its first campaign, and ends with its incident if it has one.
-        let election = &mut all[at];
-        if election.campaigns.is_empty() || time.from < election.time.from {
-            election.time = Band::new(time.from, election.time.to);
-        }
-        if election.incident.is_none() {
-            election.time = election.time.with(time);
-        }
-        election.campaigns.push(campaign);
-        last = Some(at);
+    let mut assigner = Assigner::new(history);
+    for campaign in campaigns {
+        assigner.assign(campaign);
     }
+    let mut all = assigner.elections;
 
     // After an orderly shutdown of the whole group, the lack of a leader is not an outage.
     if history.health().status == Status::Stopped {
@@ -92,8 +87,13 @@ pub(super) fn elections(history: &History, mut campaigns: Vec<Campaign>) -> Vec<
 
 /// Sets the `obstacle` of each lost quorum and each other long outage, among the longest.
 pub(super) fn diagnose(reviewer: &Reviewer<'_>, elections: &mut [Election]) {
-    let changes = elections.iter_mut().filter(|one| one.previous.is_some() && one.won.is_some());
-    let mut outages = Vec::from_iter(changes.filter_map(|one| Some((one.outage.as_ref()?.0, one))));
+    let mut outages = Vec::new();
+    for election in elections {
+        let has_both_leaders = election.previous.is_some() && election.won.is_some();
+        if has_both_leaders && let Some(time) = election.leaderless() {
+            outages.push((time, election));
+        }
+    }
     outages.order_by_key(|(time, _)| Reverse(time.len()));
 
     for (time, election) in outages.into_iter().take(REVIEWS_MAX) {
@@ -104,23 +104,79 @@ pub(super) fn diagnose(reviewer: &Reviewer<'_>, elections: &mut [Election]) {
     }
 }
 
+impl<'h> Assigner<'h> {
+    fn new(history: &'h History) -> Assigner<'h> {
+        let incidents = history.incidents();
+        let elections = incidents.iter().map(|incident| Election::of(history, incident)).collect();
+        Assigner { incidents, elections, begun: 0, open: Vec::new(), previous: None }
+    }
+
+    fn assign(&mut self, campaign: Campaign) {
+        self.advance_to(date(&campaign));
+
+        let time = Band::new(campaign.at.0, campaign.end().0);
+        let known = self.in_progress().or_else(|| self.nearby(campaign.term(), time));
+        let at = known.unwrap_or_else(|| {
+            self.elections.push(Election { time, ..Election::default() });
+            self.elections.len() - 1
+        });
+
+        self.elections[at].add(campaign, time);
+        self.previous = Some(at);
+    }
+
+    fn advance_to(&mut self, now: Moment) {
+        let begun = self.incidents.partition_point(|incident| incident.from <= now);
+        self.open.extend(self.begun..begun);
+        self.begun = begun;
+        self.open.retain(|at| self.incidents[*at].until.is_none_or(|until| now <= until));
+    }
+
+    /// Returns an incident in progress, preferably a leader change.
+    fn in_progress(&self) -> Option<usize> {
+        self.open.iter().copied().max_by_key(|at| self.elections[*at].outage.is_some())
+    }
+
+    /// Returns the previous election or the next incident, if it is of `term` and close to `time`.
+    fn nearby(&self, term: Option<u64>, time: Band) -> Option<usize> {
+        let around = Band::new(time.from.saturating_sub(GAP_MAX), time.to.saturating_add(GAP_MAX));
+        let next = (self.begun < self.incidents.len()).then_some(self.begun);
+        [self.previous, next].into_iter().flatten().find(|at| {
+            let election = &self.elections[*at];
+            election.term() == term && election.time.meets(around)
+        })
+    }
+}
+
 impl Election {
     fn of(history: &History, incident: &Incident) -> Election {
-        let time = Band::new(incident.from.0, incident.until.unwrap_or(history.span().1).0);
-        let era = |at: Option<usize>| history.eras().get(at?).cloned();
+        let (_, last) = history.span();
+        let time = Band::new(incident.from.0, incident.until.unwrap_or(last).0);
+        let mut election = Election {
+            incident: Some(incident.clone()),
+            time,
+            is_clean_stop: is_clean_stop(history, incident),
+            ..Election::default()
+        };
 
-        let (mut previous, mut won, mut outage) = (None, None, None);
         if let IncidentKind::Change { before, after } = incident.kind {
-            let is_exact = history.outage(incident).is_some_and(|of| of.at_least == of.at_most);
-            let bound = if is_exact { "" } else { "up to " };
-            let so_far = if incident.until.is_some() { "" } else { " so far" };
-            (previous, won) = (era(before), era(after));
-            outage = Some((time, format!("{bound}{}{so_far}", length(time.len()))));
+            election.previous = before.and_then(|at| history.eras().get(at)).cloned();
+            election.won = after.and_then(|at| history.eras().get(at)).cloned();
+            election.outage = Some(Outage::of(history, incident, time));
         }
+        election
+    }
 
-        let is_clean_stop = is_clean_stop(history, incident);
-        let incident = Some(incident.clone());
-        Election { incident, time, previous, won, outage, is_clean_stop, ..Election::default() }
+    /// Adds a campaign that lasted for `time`. An election starts with its first campaign, and ends
+    /// with its incident if it has one.
+    fn add(&mut self, campaign: Campaign, time: Band) {
+        if self.campaigns.is_empty() || time.from < self.time.from {
+            self.time = Band::new(time.from, self.time.to);
+        }
+        if self.incident.is_none() {
+            self.time = self.time.with(time);
+        }
+        self.campaigns.push(campaign);
     }
 
     pub(super) fn term(&self) -> Option<u64> {
@@ -129,17 +185,22 @@ impl Election {
 
     /// Whether this election is for `term`, or includes a failed vote in `term`.
     pub(super) fn is_of(&self, term: u64) -> bool {
-        let is_vote = |round: &Round| (round.ballot, round.term) == (Ballot::Vote, term);
-        self.term() == Some(term) || self.rounds().any(is_vote)
+        self.term() == Some(term)
+            || self.rounds().any(|round| round.ballot == Ballot::Vote && round.term == term)
     }
 
     pub(super) fn is_open(&self) -> bool {
         self.incident.as_ref().is_some_and(|incident| incident.until.is_none())
     }
 
+    /// Returns the time without a leader, if this is a leader change.
+    pub(super) fn leaderless(&self) -> Option<Band> {
+        self.outage.as_ref().map(|outage| outage.time)
+    }
+
     /// Returns the time of the election together with its leaderless time.
     pub(super) fn whole(&self) -> Band {
-        self.outage.as_ref().map_or(self.time, |(outage, _)| outage.with(self.time))
+        self.leaderless().map_or(self.time, |leaderless| leaderless.with(self.time))
     }
 
     pub(super) fn rounds(&self) -> impl Iterator<Item = &Round> {
@@ -147,18 +208,40 @@ impl Election {
     }
 
     /// Returns the rounds in time order, with identical consecutive ones merged and counted.
-    pub(super) fn rows(&self) -> Vec<(&Round, usize)> {
+    pub(super) fn rows(&self) -> Vec<Row<'_>> {
         let mut rounds: Vec<&Round> = self.rounds().collect();
         rounds.order_by_key(|round| round.at);
-        let alike = rounds.chunk_by(|one, other| {
-            let [ones, others] = [one, other].map(|round| {
-                let answers = round.votes.iter().map(|vote| (&vote.voter, &vote.answer));
-                ((&round.candidate, round.ballot, round.term, round.won), answers)
-            });
-            ones.0 == others.0 && ones.1.eq(others.1)
-        });
-        alike.map(|alike| (alike[0], alike.len())).collect()
+        let repeats = rounds.chunk_by(|one, other| is_repeat(one, other));
+        repeats.map(|rounds| Row { round: rounds[0], times: rounds.len() }).collect()
     }
+}
+
+impl Outage {
+    fn of(history: &History, incident: &Incident, time: Band) -> Outage {
+        let is_exact = history.outage(incident).is_some_and(|of| of.at_least == of.at_most);
+        let bound = if is_exact { "" } else { "up to " };
+        let so_far = if incident.until.is_some() { "" } else { " so far" };
+        Outage { time, figure: format!("{bound}{}{so_far}", length(time.len())) }
+    }
+}
+
+/// Dates a winner by its election: it may have started while the former leader still led.
+fn date(campaign: &Campaign) -> Moment {
+    campaign.elected.unwrap_or(campaign.at)
+}
+
+/// Whether both rounds asked the same, and got the same answers.
+fn is_repeat(one: &Round, other: &Round) -> bool {
+    one.candidate == other.candidate
+        && one.ballot == other.ballot
+        && one.term == other.term
+        && one.won == other.won
+        && one.votes.len() == other.votes.len()
+        && one.votes.iter().zip(&other.votes).all(|(one, other)| is_same_answer(one, other))
+}
+
+fn is_same_answer(one: &Vote, other: &Vote) -> bool {
+    one.voter == other.voter && one.answer == other.answer
 }
 
 /// Whether the incident is a member's recorded shutdown, after which it did not return with a lost
@@ -173,7 +256,8 @@ fn is_clean_stop(history: &History, incident: &Incident) -> bool {
     let has_shut_down = own_facts(incident.from.after(LAST_CONTACT))
         .take_while(|fact| !matches!(fact, Fact::Started { .. }))
         .any(is_orderly_stop);
-    let has_lost_disk = own_facts(incident.until.unwrap_or(history.span().1))
+    let (_, last) = history.span();
+    let has_lost_disk = own_facts(incident.until.unwrap_or(last))
         .any(|fact| matches!(fact, Fact::Started { amnesiac: true, .. }));
     has_shut_down && !has_lost_disk
 }

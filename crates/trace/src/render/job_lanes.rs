@@ -2,7 +2,8 @@
 
 use std::cmp::Reverse;
 
-use super::lane::{Mark, within};
+use super::marks::{Class, Lane};
+use super::work_lane::within;
 use crate::explain::{History, Work};
 use crate::jobs::{JobHistory, Times, jobs};
 use crate::time::{Band, joined};
@@ -12,22 +13,11 @@ const LANES_MAX: usize = 16;
 /// The most bands of one mark in a lane: about one for each pixel of a wide screen.
 const BANDS_MAX: usize = 1_000;
 
-/// The marks of a job's lane. Each covers those before it.
-pub(super) const JOB: [Mark; 7] = [
-    Mark("unobserved", "unobserved", -4.0, 8.0),
-    Mark("work", "work runs", -4.0, 8.0),
-    Mark("failing", "failing attempt", -4.0, 8.0),
-    Mark("hung", "job hangs", -5.0, 10.0),
-    Mark("condition", "job has a condition", 5.0, 2.0),
-    Mark("missed", "due, not started", -2.0, 4.0),
-    Mark("given-up", "run lost", -7.0, 14.0),
-];
-
 #[derive(Debug)]
 pub(super) struct JobLanes {
     pub(super) names: Vec<Name>,
-    /// Each job's bands, in the order of [`JOB`].
-    pub(super) lanes: Vec<[Vec<Band>; 7]>,
+    /// The lane of each job, in the order of `names`.
+    pub(super) lanes: Vec<Lane>,
     pub(super) left_out: usize,
     /// The times in which some job hung or kept failing.
     pub(super) troubled: Vec<Band>,
@@ -41,14 +31,7 @@ impl JobLanes {
         let troubled = bounded(hangs.chain(gaps).collect(), shown);
 
         let left_out = jobs.len().saturating_sub(LANES_MAX);
-        jobs.order_by_key(|(_, job)| {
-            Reverse((
-                job.conditions.len(),
-                job.times.hung.len(),
-                job.undone(),
-                job.times.failed.len(),
-            ))
-        });
+        jobs.order_by_key(|(_, job)| Reverse(trouble(job)));
         jobs.truncate(LANES_MAX);
         jobs.order_by(|(one, _), (other, _)| one.cmp(other));
 
@@ -60,17 +43,34 @@ impl JobLanes {
     }
 }
 
+/// Ranks a job for a lane: by its present conditions, then its hangs, lost runs and failures.
+fn trouble(job: &JobHistory) -> impl Ord + use<> {
+    (job.conditions.len(), job.times.hung.len(), job.undone(), job.times.failed.len())
+}
+
 /// In the sorted times `active`, the work ran or may have run.
-fn lane(job: JobHistory, active: &[Band], shown: Band) -> [Vec<Band>; 7] {
+fn lane(job: JobHistory, active: &[Band], shown: Band) -> Lane {
     let Times { worked, failed, hung, degraded, missed, lost } = job.times;
 
     // An attempt is recorded when it ends, so a continuous job may run after all that is known.
-    let last_end = worked.iter().chain(&failed).map(|band| band.to).max();
-    let since = last_end.filter(|end| job.is_continuous && *end < shown.to);
-    let unobserved = since.into_iter().flat_map(|end| within(active, Band::new(end, shown.to)));
+    let mut unobserved = Vec::new();
+    if job.is_continuous
+        && let Some(last_end) = worked.iter().chain(&failed).map(|band| band.to).max()
+        && last_end < shown.to
+    {
+        unobserved.extend(within(active, Band::new(last_end, shown.to)));
+    }
 
-    [Vec::from_iter(unobserved), worked, failed, hung, degraded, missed, lost]
-        .map(|bands| bounded(bands, shown))
+    let all = [
+        (Class::Unobserved, unobserved),
+        (Class::Work, worked),
+        (Class::Failing, failed),
+        (Class::Hung, hung),
+        (Class::Condition, degraded),
+        (Class::Missed, missed),
+        (Class::GivenUp, lost),
+    ];
+    all.into_iter().map(|(class, bands)| (class, bounded(bands, shown))).collect()
 }
 
 /// Returns the visible bands in order. If they are too many, it closes the shortest gaps, so that
@@ -83,7 +83,8 @@ fn bounded(mut bands: Vec<Band>, shown: Band) -> Vec<Band> {
     }
 
     let mut gaps: Vec<u64> = bands.windows(2).map(|pair| pair[1].from - pair[0].to).collect();
-    let closed_max = *gaps.select_nth_unstable(bands.len() - BANDS_MAX - 1).1;
+    let excess = bands.len() - BANDS_MAX;
+    let (_, &mut closed_max, _) = gaps.select_nth_unstable(excess - 1);
     bands.dedup_by(|next, last| {
         let is_closed = next.from - last.to <= closed_max;
         if is_closed {

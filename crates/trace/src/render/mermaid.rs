@@ -2,8 +2,9 @@
 
 use std::fmt::Write;
 
-use super::election::Election;
-use super::{GroupChart, describe};
+use super::describe;
+use super::election::{Election, Row};
+use super::group::GroupChart;
 use crate::explain::{Moment, Round, Vote, spoken};
 use crate::time::length;
 use crate::{Name, OrderBy, printable};
@@ -26,21 +27,21 @@ struct Diagram<'d> {
 impl Diagram<'_> {
     /// Writes one group: its members, notes on its worst downtimes, and its first few elections.
     fn write(&mut self) {
-        let (elections, rest) = self.group.first_elections();
         for name in &self.group.nodes {
             self.line(&format!("participant {} as {}", self.id(name), escaped(name)));
         }
 
-        for downtime in self.group.worst_downtimes().0 {
+        for downtime in self.group.worst_downtimes().listed {
             let what = describe::downtime(self.group, downtime);
-            let at = Moment(downtime.time.from).shown(self.group.history.span().1);
+            let at = self.group.time_text(Moment(downtime.time.from));
             self.note(&format!("At {at}, {}: {what}", downtime.label()));
         }
 
-        for election in elections {
+        let elections = self.group.first_elections();
+        for election in elections.listed {
             self.election(election);
         }
-        if rest > 0 {
+        if let rest @ 1.. = elections.left_out {
             self.note(&format!("and {rest} more elections"));
         }
     }
@@ -55,14 +56,14 @@ impl Diagram<'_> {
     }
 
     fn note(&mut self, text: &str) {
-        let (group, last) = (self.number, self.group.nodes.len().saturating_sub(1));
+        let group = self.number;
+        let last = self.group.nodes.len().saturating_sub(1);
         self.line(&format!("Note over g{group}n0,g{group}n{last}: {}", escaped(text)));
     }
 
     fn election(&mut self, election: &Election) {
         self.note(&describe::title(election));
-        // `rows` merges identical consecutive rounds, and counts them.
-        for (round, times) in election.rows() {
+        for Row { round, times } in election.rows() {
             if times > 1 {
                 self.line(&format!("loop {times} times"));
             }
@@ -72,7 +73,10 @@ impl Diagram<'_> {
             }
         }
 
-        let (Some(winner), [_, ..]) = (&election.won, &election.campaigns[..]) else { return };
+        let Some(winner) = &election.won else { return };
+        if election.campaigns.is_empty() {
+            return;
+        }
         let after = length(winner.since.0.saturating_sub(election.time.from));
         let text = format!("leader of T{}, {after} after the first campaign", winner.term);
         self.line(&format!("Note over {}: {text}", self.id(&winner.leader)));
@@ -81,16 +85,19 @@ impl Diagram<'_> {
     /// Draws a round's requests, then its replies. `handled` is when the voter received and
     /// answered. Without it, the arrow ends in a cross (`-x`), and a note replaces the reply.
     fn round(&mut self, round: &Round) {
-        let (candidate, ballot) = (self.id(&round.candidate), describe::ballot(round.ballot));
+        let candidate = self.id(&round.candidate);
+        let ballot = describe::ballot(round.ballot);
         for vote in &round.votes {
-            let (arrow, voter) = (vote.handled.map_or("-x", |_| "->>"), self.id(&vote.voter));
+            let arrow = if vote.handled.is_some() { "->>" } else { "-x" };
+            let voter = self.id(&vote.voter);
             self.line(&format!("{candidate}{arrow}{voter}: {ballot} T{}?", round.term));
         }
 
         let mut votes: Vec<&Vote> = round.votes.iter().collect();
         votes.order_by_key(|vote| vote.returned.or(vote.handled.map(|(_, answered)| answered)));
         for vote in votes {
-            let (voter, text) = (self.id(&vote.voter), escaped(&describe::answer(&vote.answer).1));
+            let voter = self.id(&vote.voter);
+            let text = escaped(&describe::answer(&vote.answer));
             let took = vote.took().map(|took| format!(", {}", spoken(took))).unwrap_or_default();
             self.line(&match vote.handled {
                 Some(_) => format!("{voter}-->>{candidate}: {text}{took}"),
@@ -104,9 +111,15 @@ impl Diagram<'_> {
 fn escaped(text: &str) -> String {
     // `end` is a Mermaid keyword, so all of its letters are escaped.
     let is_keyword = text.trim().eq_ignore_ascii_case("end");
-    let escape = |c: char| match !is_keyword && (c.is_alphanumeric() || " .,-_/()".contains(c)) {
-        true => c.to_string(),
-        false => format!("#{};", u32::from(c)),
-    };
-    printable(text).chars().map(escape).collect()
+
+    let mut escaped = String::new();
+    for character in printable(text).chars() {
+        let is_plain = character.is_alphanumeric() || " .,-_/()".contains(character);
+        if is_plain && !is_keyword {
+            escaped.push(character);
+        } else {
+            let _ = write!(escaped, "#{};", u32::from(character));
+        }
+    }
+    escaped
 }

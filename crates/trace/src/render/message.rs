@@ -2,10 +2,12 @@
 
 use std::collections::HashMap;
 
+use super::describe;
 use super::election::Election;
-use super::{GroupChart, describe};
-use crate::explain::{Answer, Moment, Trigger};
-use crate::{Fact, OrderBy};
+use super::group::GroupChart;
+use super::svg::Verdict;
+use crate::explain::{Answer, Event, Moment, Trigger, Vote};
+use crate::{Fact, Name, OrderBy};
 
 /// An arrow between the lanes with the indexes `from` and `to`.
 #[derive(Debug)]
@@ -15,63 +17,148 @@ pub(super) struct Message {
     pub(super) sent: u64,
     /// `None` if no arrival is recorded.
     pub(super) arrived: Option<u64>,
-    /// The CSS class: `ask` for a vote request, `yes` or `no` for its response, otherwise `say`.
-    pub(super) class: &'static str,
+    pub(super) kind: MessageKind,
     pub(super) note: String,
+}
+
+#[derive(Debug, Clone, Copy)]
+pub(super) enum MessageKind {
+    VoteRequest,
+    VoteResponse(Verdict),
+    /// A transfer, a new leader's first message, or an acknowledgement of that.
+    Other,
+}
+
+/// The sender of a message, and the time at which it sent it.
+#[derive(Clone, Copy)]
+struct Departure<'h> {
+    node: &'h Name,
+    at: Moment,
+}
+
+/// The messages other than votes that have been sent. Each is drawn at the event of its arrival.
+#[derive(Default)]
+struct InFlight<'h> {
+    transfer: Option<Departure<'h>>,
+    /// When each leader was elected, and so sent its first message.
+    elected: HashMap<&'h Name, Moment>,
+    /// By follower and leader.
+    acknowledged: HashMap<(&'h Name, &'h Name), Moment>,
+}
+
+struct Arrows<'g> {
+    group: &'g GroupChart,
+    all: Vec<Message>,
 }
 
 /// Returns the election's arrows in the order of sending. Nodes without a lane are skipped.
 pub(super) fn messages(group: &GroupChart, election: &Election) -> Vec<Message> {
-    let mut arrows = Vec::new();
-    let mut add = |from, to, sent: Moment, arrived: Option<Moment>, class, note: &str| {
-        let (Some(from), Some(to)) = (group.node(from), group.node(to)) else { return };
-        let (arrived, note) = (arrived.map(|at| at.max(sent).0), note.to_owned());
-        arrows.push(Message { from, to, sent: sent.0, arrived, class, note });
-    };
-
-    // Vote requests and their responses. `asked` and `returned` are the candidate's times, and
-    // `handled` is when the voter received and answered, if that is recorded.
+    let mut arrows = Arrows { group, all: Vec::new() };
     for round in election.rounds() {
         for vote in &round.votes {
-            let (received, (_, why)) =
-                (vote.handled.map(|(at, _)| at), describe::answer(&vote.answer));
-            if let Some(asked) = vote.asked {
-                let note = if received.is_none() { &why } else { "" };
-                add(&round.candidate, &vote.voter, asked, received, "ask", note);
-            }
-            if let Some((_, answered)) = vote.handled {
-                let is_refused = matches!(vote.answer, Answer::Refused(..));
-                let (class, note) = if is_refused { ("no", &*why) } else { ("yes", "") };
-                add(&vote.voter, &round.candidate, answered, vote.returned, class, note);
-            }
+            arrows.add_request(&round.candidate, vote);
+            arrows.add_response(&round.candidate, vote);
         }
     }
 
-    // A transfer, the new leader's first message, and its acknowledgements.
-    // Remember when each was sent, and draw it at the event that shows its arrival.
-    let (mut elected_at, mut acked_at, mut handed) = (HashMap::new(), HashMap::new(), None);
+    let mut in_flight = InFlight::default();
     for event in group.events(election.whole().widened()) {
-        let (node, at) = (event.node(), event.at);
-        let mut sent = None;
-        match &event.record.fact {
-            Fact::TransferStarted { .. } => handed = Some((node, at)),
-            Fact::ElectionStarted { trigger, .. } if Trigger::of(trigger) == Trigger::Transfer => {
-                sent = handed.take();
-            }
-            Fact::Elected { .. } => _ = elected_at.insert(node, at),
-            Fact::LeaderKnown { leader, .. } if leader != node => {
-                sent = elected_at.get(leader).map(|at| (leader, *at));
-            }
-            Fact::Acknowledged { leader, .. } => _ = acked_at.insert((node, leader), at),
-            Fact::AcknowledgementReceived { follower, .. } => {
-                sent = acked_at.remove(&(follower, node)).map(|at| (follower, at));
-            }
-            _ => {}
-        }
-        if let Some((from, sent)) = sent {
-            add(from, node, sent, Some(at), "say", "");
+        if let Some(departure) = in_flight.apply(event) {
+            arrows.add(departure, event.node(), Some(event.at), MessageKind::Other, String::new());
         }
     }
-    arrows.order_by_key(|message| message.sent);
-    arrows
+
+    arrows.all.order_by_key(|message| message.sent);
+    arrows.all
+}
+
+/// Returns what an answer meant for the candidate.
+pub(super) fn verdict(answer: &Answer) -> Verdict {
+    match answer {
+        Answer::Granted => Verdict::Granted,
+        Answer::Refused(..) => Verdict::Refused,
+        Answer::Late | Answer::Uncounted | Answer::Failed(_) | Answer::Unanswered => Verdict::Lost,
+    }
+}
+
+impl MessageKind {
+    pub(super) fn css(self) -> &'static str {
+        match self {
+            MessageKind::VoteRequest => "ask",
+            MessageKind::VoteResponse(verdict) => verdict.css(),
+            MessageKind::Other => "say",
+        }
+    }
+}
+
+impl Arrows<'_> {
+    fn add_request(&mut self, candidate: &Name, vote: &Vote) {
+        let Some(asked) = vote.asked else { return };
+        let received = vote.handled.map(|(received, _)| received);
+
+        // Without the voter's record there is no arrow back, so the request carries the answer.
+        let note = if received.is_none() { describe::answer(&vote.answer) } else { String::new() };
+        let departure = Departure { node: candidate, at: asked };
+        self.add(departure, &vote.voter, received, MessageKind::VoteRequest, note);
+    }
+
+    fn add_response(&mut self, candidate: &Name, vote: &Vote) {
+        let Some((_, answered)) = vote.handled else { return };
+
+        // The arrow shows what the voter said, even if the candidate did not count it.
+        let (verdict, note) = match vote.answer {
+            Answer::Refused(..) => (Verdict::Refused, describe::answer(&vote.answer)),
+            _ => (Verdict::Granted, String::new()),
+        };
+        let departure = Departure { node: &vote.voter, at: answered };
+        self.add(departure, candidate, vote.returned, MessageKind::VoteResponse(verdict), note);
+    }
+
+    fn add(
+        &mut self,
+        departure: Departure<'_>,
+        receiver: &Name,
+        arrived: Option<Moment>,
+        kind: MessageKind,
+        note: String,
+    ) {
+        let Some(from) = self.group.node(departure.node) else { return };
+        let Some(to) = self.group.node(receiver) else { return };
+
+        // The two times are of different clocks, and no arrow may point backwards.
+        let sent = departure.at.0;
+        let arrived = arrived.map(|at| at.0.max(sent));
+        self.all.push(Message { from, to, sent, arrived, kind, note });
+    }
+}
+
+impl<'h> InFlight<'h> {
+    /// Notes a message that `event` sends, or returns the departure of the one that it receives.
+    fn apply(&mut self, event: &'h Event) -> Option<Departure<'h>> {
+        let node = event.node();
+        match &event.record.fact {
+            Fact::TransferStarted { .. } => {
+                self.transfer = Some(Departure { node, at: event.at });
+                None
+            }
+            Fact::ElectionStarted { trigger, .. } if Trigger::of(trigger) == Trigger::Transfer => {
+                self.transfer.take()
+            }
+            Fact::Elected { .. } => {
+                self.elected.insert(node, event.at);
+                None
+            }
+            Fact::LeaderKnown { leader, .. } if leader != node => {
+                Some(Departure { node: leader, at: *self.elected.get(leader)? })
+            }
+            Fact::Acknowledged { leader, .. } => {
+                self.acknowledged.insert((node, leader), event.at);
+                None
+            }
+            Fact::AcknowledgementReceived { follower, .. } => {
+                Some(Departure { node: follower, at: self.acknowledged.remove(&(follower, node))? })
+            }
+            _ => None,
+        }
+    }
 }

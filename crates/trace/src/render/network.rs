@@ -2,7 +2,6 @@
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt::Write as _;
 
 use super::svg::{Svg, width};
 use crate::agents::{Edge, Graph};
@@ -25,23 +24,18 @@ impl Graph {
 }
 
 fn network(graph: &Graph) -> String {
-    // Keep the nodes that led most often, and then the busiest.
-    let mut order: Vec<&Name> = graph.nodes.keys().collect();
-    order.order_by_key(|name| Reverse((graph.nodes[*name].led, graph.nodes[*name].requests)));
-    let left_out = order.len().saturating_sub(NODES_MAX);
-    order.truncate(NODES_MAX);
-    let indexes: BTreeMap<&Name, usize> = order.iter().copied().zip(0..).collect();
+    let names = drawn_nodes(graph);
+    let indexes: BTreeMap<&Name, usize> = names.iter().copied().zip(0..).collect();
 
-    let (mut arrows, mut edges) = (Vec::new(), Vec::new());
-    for (ends, edge) in &graph.edges {
-        let Some((from, to)) = indexes.get(&ends.0).zip(indexes.get(&ends.1)) else { continue };
+    let mut arrows = Vec::new();
+    let mut edges = Vec::new();
+    for (ends @ (caller, callee), edge) in &graph.edges {
+        let Some((from, to)) = indexes.get(caller).zip(indexes.get(callee)) else { continue };
         arrows.push(Arrow::new(*from, *to, width(&edge.label()) + 14.0));
         edges.push((edge, ends));
     }
-
-    // Size each box to fit its name and subtitle.
-    let boxes = order.iter().map(|name| width(&printable(name)).max(width(&subtitle(graph, name))));
-    let layout = Layout::of(&boxes.map(|text| text + 26.0).collect::<Vec<_>>(), arrows);
+    let box_widths: Vec<f64> = names.iter().map(|name| box_width(graph, name)).collect();
+    let layout = Layout::of(&box_widths, arrows);
 
     let mut picture = Picture {
         graph,
@@ -52,27 +46,49 @@ fn network(graph: &Graph) -> String {
     for (arrow, (edge, ends)) in layout.arrows.iter().zip(&edges) {
         picture.arrow(arrow, edge, ends);
     }
-    for (place, name) in layout.places.iter().zip(&order) {
+    for (place, name) in layout.places.iter().zip(&names) {
         picture.node_box(place, name);
     }
 
-    // List the findings below the graph, and grow the image to fit them.
-    let (mut image_width, mut y) = (layout.width, layout.height + 14.0);
-    let more = (left_out > 0).then(|| format!("{left_out} more with fewer requests are not shown"));
-    for line in graph.findings().into_iter().chain(more) {
-        picture.svg.text("ink", 20.0, y, f64::MAX, &line);
-        (image_width, y) = (image_width.max(width(&line) + 40.0), y + 18.0);
+    let mut findings = graph.findings();
+    if let left_out @ 1.. = graph.nodes.len() - names.len() {
+        findings.push(format!("{left_out} more with fewer requests are not shown"));
     }
-    picture.svg.svg(&format!("Call graph of {} requests", graph.requests), image_width, y, STYLE)
+
+    // List the findings below the graph, and grow the image to fit them.
+    let mut image_width = layout.width;
+    let mut y = layout.height + 14.0;
+    for line in findings {
+        picture.svg.text("ink", 20.0, y, f64::MAX, &line);
+        image_width = image_width.max(width(&line) + 40.0);
+        y += 18.0;
+    }
+
+    let name = format!("Call graph of {} requests", graph.requests);
+    picture.svg.document(&name, image_width, y, STYLE)
+}
+
+/// Returns the nodes that led most often, and then the busiest.
+fn drawn_nodes(graph: &Graph) -> Vec<&Name> {
+    let mut names: Vec<&Name> = graph.nodes.keys().collect();
+    names.order_by_key(|name| Reverse((graph.nodes[*name].led, graph.nodes[*name].requests)));
+    names.truncate(NODES_MAX);
+    names
+}
+
+/// Sizes a box to fit its name and subtitle.
+fn box_width(graph: &Graph, name: &Name) -> f64 {
+    width(&printable(name)).max(width(&subtitle(graph, name))) + 26.0
 }
 
 fn subtitle(graph: &Graph, name: &Name) -> String {
     let Some(node) = graph.nodes.get(name) else { return String::new() };
-    match (node.led, node.requests, graph.leader.as_ref() == Some(name)) {
-        (0, 1, _) => "1 request".to_owned(),
-        (0, requests, _) => format!("{requests} requests"),
-        (1, _, true) => "leads, one term so far".to_owned(),
-        (terms, _, true) => format!("leads, {terms} terms so far"),
+    let is_leader = graph.leader.as_ref() == Some(name);
+    match node.led {
+        0 if node.requests == 1 => "1 request".to_owned(),
+        0 => format!("{} requests", node.requests),
+        1 if is_leader => "leads, one term so far".to_owned(),
+        terms if is_leader => format!("leads, {terms} terms so far"),
         _ => node.terms().unwrap_or_default(),
     }
 }
@@ -89,40 +105,46 @@ struct Picture<'g> {
 impl Picture<'_> {
     fn arrow(&mut self, arrow: &Arrow, edge: &Edge, ends: &(Name, Name)) {
         let is_slowest = self.graph.bottleneck().is_some_and(|(slowest, _)| slowest == ends);
-        let class = match () {
-            () if is_slowest => "way slowest",
-            () if edge.cost.failed > 0 => "way wrong",
-            () => "way",
+        let has_failures = edge.cost.failed > 0;
+        let class = if is_slowest {
+            "way slowest"
+        } else if has_failures {
+            "way wrong"
+        } else {
+            "way"
         };
+
         let share = edge.cost.took.as_secs_f64() / self.longest.max(f64::MIN_POSITIVE);
         let stroke_width = 1.0 + 4.0 * share.sqrt();
-        let (x, y) = arrow.end;
-        let _ = writeln!(
-            self.svg.0,
-            "<path class=\"{class}\" stroke-width=\"{stroke_width:.1}\" d=\"{}\"/>\
-             <path class=\"{class} tip\" d=\"M{x:.1} {y:.1}l-9 -5v10z\"/>",
-            arrow.path
-        );
-        let class = if edge.cost.failed > 0 { "alarm" } else { "ink" };
-        self.svg.text(class, arrow.label.0, arrow.label.1, f64::MAX, &edge.label());
+        let Arrow { path, end, label, .. } = arrow;
+        let line =
+            format!(r#"<path class="{class}" stroke-width="{stroke_width:.1}" d="{path}"/>"#);
+        let tip = format!(r#"<path class="{class} tip" d="M{end}l-9 -5v10z"/>"#);
+        self.svg.markup(&(line + &tip));
+
+        let label_class = if has_failures { "alarm" } else { "ink" };
+        self.svg.text(label_class, label.x, label.y, f64::MAX, &edge.label());
     }
 
     fn node_box(&mut self, place: &Place, name: &Name) {
         let Some(node) = self.graph.nodes.get(name) else { return };
-        let class = match () {
-            () if self.graph.leader.as_ref() == Some(name) => "box leads",
-            () if node.led > 0 => "box led",
-            () => "box",
+        let class = if self.graph.leader.as_ref() == Some(name) {
+            "box leads"
+        } else if node.led > 0 {
+            "box led"
+        } else {
+            "box"
         };
         let single = if self.single.contains(name) { " single" } else { "" };
-        let corner_radius = if node.is_asked { 18 } else { 4 };
-        let Place { x, y, width, height, .. } = place;
-        let _ = writeln!(
-            self.svg.0,
-            r#"<rect class="{class}{single}" x="{x:.1}" y="{y:.1}" width="{width:.1}" height="{height:.1}" rx="{corner_radius}"/>"#
-        );
-        let (mid_x, mid_y) = (x + width / 2.0, y + height / 2.0);
-        self.svg.text("ink name middle", mid_x, mid_y - 3.0, *width, &printable(name));
-        self.svg.text("soft middle", mid_x, mid_y + 12.0, *width, &subtitle(self.graph, name));
+        let radius = if node.is_asked { 18 } else { 4 };
+
+        let Place { x, y, width, height, .. } = *place;
+        let frame = format!(r#"x="{x:.1}" y="{y:.1}" width="{width:.1}" height="{height:.1}""#);
+        self.svg.markup(&format!(r#"<rect class="{class}{single}" {frame} rx="{radius}"/>"#));
+
+        let middle_x = x + width / 2.0;
+        let subtitle = subtitle(self.graph, name);
+        self.svg.text("ink name middle", middle_x, place.middle() - 3.0, width, &printable(name));
+        self.svg.text("soft middle", middle_x, place.middle() + 12.0, width, &subtitle);
     }
 }

@@ -16,7 +16,7 @@ pub(super) struct Reviewed {
 }
 
 impl Reviewed {
-    pub(super) fn of(review: &Review, duration: String) -> Reviewed {
+    pub(super) fn of(review: &Review, duration: &str) -> Reviewed {
         Reviewed {
             headline: review.explanation.as_ref().map(|it| it.cause.headline()),
             is_routine: review.is_routine(),
@@ -26,16 +26,25 @@ impl Reviewed {
 }
 
 /// Returns a review as `[label, text]` lines; `None` if it has no explanation.
-pub(super) fn review_lines(review: &Review, duration: String) -> Option<Value> {
+pub(super) fn review_lines(review: &Review, duration: &str) -> Option<Value> {
     let explanation = review.explanation.as_ref()?;
-    let causes = review.cause_lines(Form::Full);
+
     let mut lines = Vec::new();
-    for line in &causes {
+    for line in &review.cause_lines(Form::Full) {
         let (label, text) = line.text.split_once(": ").unwrap_or(("", &line.text));
-        lines.extend((!text.is_empty()).then(|| (label, text.to_owned())));
-        lines.extend(line.remedy.as_ref().map(|remedy| ("Do", remedy.to_string())));
+        if !text.is_empty() {
+            lines.push(labelled(label, text));
+        }
+        if let Some(remedy) = &line.remedy {
+            lines.push(labelled("Do", &remedy.to_string()));
+        }
     }
-    lines.push(("Duration", duration));
-    lines.extend(explanation.notes.iter().map(|note| ("Note", note.clone())));
-    Some(lines.iter().map(|(label, text)| json!([label, printable(text)])).collect())
+
+    lines.push(labelled("Duration", duration));
+    lines.extend(explanation.notes.iter().map(|note| labelled("Note", note)));
+    Some(lines.into())
+}
+
+fn labelled(label: &str, text: &str) -> Value {
+    json!([label, printable(text)])
 }

@@ -13,8 +13,8 @@ const AGENTS_MAX: usize = 12;
 
 #[derive(Debug, Default)]
 pub(super) struct Tasks {
-    /// The busiest agents, each with the time ranges in which it worked.
-    pub(super) agents: Vec<(Name, Vec<Band>)>,
+    /// The busiest agents, sorted by name.
+    pub(super) agents: Vec<Agent>,
     /// The time range of each task, listed or not.
     pub(super) in_progress: Vec<Band>,
     /// The time ranges in which a task was stalled.
@@ -23,15 +23,23 @@ pub(super) struct Tasks {
     pub(super) listed: Vec<Request>,
 }
 
+#[derive(Debug)]
+pub(super) struct Agent {
+    pub(super) name: Name,
+    pub(super) worked: Vec<Band>,
+}
+
 /// Groups the acts (operations of agents, such as model calls) into requests. First corrects each
 /// act's times by the clock offset of its member, so that it lines up with the elections.
 pub(super) fn clock_corrected_requests(mut acts: Vec<Act>, histories: &[History]) -> Vec<Request> {
     const HOUR: u64 = 3_600_000_000_000;
 
+    let names: Vec<Option<String>> = histories.iter().map(group_name).collect();
+
     // Clock offsets are computed once per group and hour.
     let mut offsets_by_hour = HashMap::new();
     for act in &mut acts {
-        let Some(group) = group_index(act, histories) else { continue };
+        let Some(group) = group_index(act, &names) else { continue };
         let Some(member) = &act.by else { continue };
         let offsets = offsets_by_hour
             .entry((group, act.start / HOUR))
@@ -42,27 +50,40 @@ pub(super) fn clock_corrected_requests(mut acts: Vec<Act>, histories: &[History]
     requests(&acts)
 }
 
-/// Returns the index in `histories` of the group whose election authorized `act`.
-fn group_index(act: &Act, histories: &[History]) -> Option<usize> {
-    // An election id begins with `cluster/group`.
-    let mut parts = act.election.as_deref()?.split('/');
-    let cluster = parts.next()?;
-    let group = parts.next()?;
-    histories.iter().position(|history| history.cluster == cluster && history.group == group)
+/// Returns the group's name as [`Act::group`] has it; `None` for a trace without elections.
+fn group_name(history: &History) -> Option<String> {
+    if history.cluster.is_empty() {
+        return None;
+    }
+    Some(format!("{}/{}", &*history.cluster, &*history.group))
+}
+
+/// Returns the index in `names` of the group whose election authorized `act`.
+fn group_index(act: &Act, names: &[Option<String>]) -> Option<usize> {
+    let group = act.group()?;
+    names.iter().position(|name| name.as_deref() == Some(group))
+}
+
+fn belongs_to(request: &Request, group: Option<&str>, is_only_group: bool) -> bool {
+    match (request.group(), group) {
+        (Some(own), Some(group)) => own == group,
+        // A trace without elections has one nameless group for all tasks.
+        (Some(_), None) => true,
+        (None, _) => is_only_group,
+    }
 }
 
 impl Tasks {
-    /// Moves the tasks of `group` out of `requests`. Tasks that name no group are taken if
-    /// `is_only_group`. `group` is `None` for a trace without elections, and matches every name.
+    /// Moves the tasks of the group of `history` out of `requests`. Tasks that name no group are
+    /// taken if `is_only_group`.
     pub(super) fn take(
         requests: &mut Vec<Request>,
-        group: Option<&str>,
+        history: &History,
         is_only_group: bool,
     ) -> Tasks {
-        let belongs_to_group = |request: &mut Request| {
-            request.group().map_or(is_only_group, |name| group.is_none_or(|group| name == group))
-        };
-        let mut listed: Vec<Request> = requests.extract_if(.., belongs_to_group).collect();
+        let group = group_name(history);
+        let own = requests.extract_if(.., |it| belongs_to(it, group.as_deref(), is_only_group));
+        let mut listed: Vec<Request> = own.collect();
 
         let mut work_by_agent: BTreeMap<Name, Vec<Band>> = BTreeMap::new();
         let mut in_progress = Vec::new();
@@ -71,13 +92,12 @@ impl Tasks {
             in_progress.push(time_range(request));
             for act in &request.acts {
                 let band = Band::new(act.start, act.end);
-                match (act.kind, &act.about) {
-                    // A wait that no agent performs is a stall of the whole task.
-                    (Kind::Waited, _) if act.by.is_none() => stalls.push(band),
-                    (Kind::Worked, Some(agent)) => {
-                        work_by_agent.entry(agent.clone()).or_default().push(band);
-                    }
-                    _ => {}
+                if act.is_stall() {
+                    stalls.push(band);
+                } else if act.kind == Kind::Worked
+                    && let Some(agent) = &act.about
+                {
+                    work_by_agent.entry(agent.clone()).or_default().push(band);
                 }
             }
         }
@@ -107,11 +127,12 @@ impl Tasks {
 }
 
 /// Returns the `AGENTS_MAX` agents that worked most often, sorted by name.
-fn busiest_agents(work_by_agent: BTreeMap<Name, Vec<Band>>) -> Vec<(Name, Vec<Band>)> {
-    let mut agents = Vec::from_iter(work_by_agent);
-    agents.order_by_key(|(_, bands)| Reverse(bands.len()));
+fn busiest_agents(work_by_agent: BTreeMap<Name, Vec<Band>>) -> Vec<Agent> {
+    let agents = work_by_agent.into_iter().map(|(name, worked)| Agent { name, worked });
+    let mut agents: Vec<Agent> = agents.collect();
+    agents.order_by_key(|agent| Reverse(agent.worked.len()));
     agents.truncate(AGENTS_MAX);
-    agents.order_by_key(|(name, _)| name.clone());
+    agents.order_by(|one, other| one.name.cmp(&other.name));
     agents
 }
 

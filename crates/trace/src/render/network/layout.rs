@@ -4,6 +4,7 @@
 use std::fmt::Write as _;
 
 use crate::OrderBy;
+use crate::render::svg::Point;
 
 const MARGIN: f64 = 20.0;
 const GAP: f64 = 22.0;
@@ -42,8 +43,31 @@ pub(super) struct Arrow {
     /// The passages that the arrow runs through, as indexes into `Layout::places`.
     passages: Vec<usize>,
     pub(super) path: String,
-    pub(super) end: (f64, f64),
-    pub(super) label: (f64, f64),
+    pub(super) end: Point,
+    pub(super) label: Point,
+}
+
+/// The state of a box in a depth-first search.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Visit {
+    Pending,
+    InProgress,
+    Done,
+}
+
+impl Place {
+    /// Returns the y of its middle.
+    pub(super) fn middle(&self) -> f64 {
+        self.y + self.height / 2.0
+    }
+
+    fn bottom(&self) -> f64 {
+        self.y + self.height
+    }
+
+    fn right(&self) -> f64 {
+        self.x + self.width
+    }
 }
 
 impl Arrow {
@@ -55,8 +79,8 @@ impl Arrow {
 impl Layout {
     /// Lays out boxes of the given widths. Arrows refer to them by index.
     pub(super) fn of(boxes: &[f64], mut arrows: Vec<Arrow>) -> Layout {
-        let place = |width: &f64| Place { width: *width, height: BOX_HEIGHT, ..Place::default() };
-        let mut places: Vec<Place> = boxes.iter().map(place).collect();
+        let mut places: Vec<Place> =
+            boxes.iter().map(|&width| Place { width, ..Place::default() }).collect();
         mark_back_edges(places.len(), &mut arrows);
         set_columns(&mut places, &arrows);
 
@@ -85,124 +109,160 @@ impl Layout {
         layout
     }
 
-    /// Orders each column by the mean height of its predecessors, and assigns coordinates.
+    /// Assigns coordinates, column by column from the left.
     fn arrange(&mut self) {
         let last = self.places.iter().map(|place| place.column).max().unwrap_or_default();
         let mut x = MARGIN;
-        let mut columns: Vec<Vec<usize>> = Vec::new();
+        let mut columns = Vec::new();
         for column in 0..=last {
-            let mut in_column: Vec<usize> =
-                (0..self.places.len()).filter(|at| self.places[*at].column == column).collect();
-            let middle = |at: &usize| self.places[*at].y + self.places[*at].height / 2.0;
-            let mean_source_y = |at: &usize| {
-                let sources = &self.places[*at].sources;
-                sources.iter().map(middle).sum::<f64>() / sources.len().max(1) as f64
-            };
-            in_column.order_by(|one, other| mean_source_y(one).total_cmp(&mean_source_y(other)));
-
-            // Leave room on the left for the curves and labels of incoming arrows.
-            let incoming =
-                self.arrows.iter().filter(|arrow| self.places[arrow.to].column == column);
-            let label_width = incoming.map(|arrow| arrow.label_width).fold(0.0, f64::max);
-            x += if label_width > 0.0 { label_width + CURVE_WIDTH } else { 0.0 };
-            let column_width =
-                in_column.iter().map(|at| self.places[*at].width).fold(0.0, f64::max);
-            let mut y = MARGIN;
-            for at in &in_column {
-                let place = &mut self.places[*at];
-                (place.x, place.y, place.width) = (x, y, column_width);
-                y += place.height + GAP;
-            }
-            x += column_width;
-            self.height = self.height.max(y);
-            columns.push(in_column);
+            let stack = self.ordered_column(column);
+            x += self.room_for_arrows(column);
+            x += self.stack_at(x, &stack);
+            columns.push(stack);
         }
         self.width = x + MARGIN;
 
         // Centre each column vertically.
-        for column in columns {
-            let end = column.last().map_or(0.0, |at| self.places[*at].y + self.places[*at].height);
-            let shift = (self.height - GAP - end) / 2.0;
-            column.iter().for_each(|at| self.places[*at].y += shift);
-        }
-    }
-
-    /// Sets each arrow's path, end and label position. Arrows enter a box in the vertical order of
-    /// their sources, so that they do not cross.
-    fn route(&mut self) {
-        let middle = |place: &Place| place.y + place.height / 2.0;
-        for to in 0..self.places.len() {
-            let mut incoming: Vec<usize> =
-                (0..self.arrows.len()).filter(|at| self.arrows[*at].to == to).collect();
-            let source_y = |at: &usize| {
-                let arrow = &self.arrows[*at];
-                middle(&self.places[arrow.passages.last().copied().unwrap_or(arrow.from)])
-            };
-            incoming.order_by(|one, other| source_y(one).total_cmp(&source_y(other)));
-            let place = self.places[to].clone();
-            let top = middle(&place) - PORT_HEIGHT * incoming.len() as f64 / 2.0;
-            for (port, at) in incoming.into_iter().enumerate() {
-                let y = top + PORT_HEIGHT * (port as f64 + 1.0) - 5.0;
-                let path = self.path(&self.arrows[at], (place.x, y));
-                let arrow = &mut self.arrows[at];
-                (arrow.path, arrow.end) = (path, (place.x, y));
-                arrow.label = (place.x - arrow.label_width + 2.0, y - 5.0);
+        for stack in columns {
+            let bottom = stack.last().map_or(0.0, |at| self.places[*at].bottom());
+            let shift = (self.height - GAP - bottom) / 2.0;
+            for at in stack {
+                self.places[at].y += shift;
             }
         }
-        self.height +=
-            if self.arrows.iter().any(|arrow| arrow.is_back) { PORT_HEIGHT } else { 0.0 };
     }
 
-    /// Returns the SVG path of an arrow whose tip is at `(x, y)`.
-    fn path(&self, arrow: &Arrow, (x, y): (f64, f64)) -> String {
-        let (from, start) = (&self.places[arrow.from], x - arrow.label_width);
-        if arrow.is_back {
-            let (exit_x, below) = (from.x + from.width - 12.0, self.height);
-            let bottom = from.y + from.height;
-            let (left, end) = (start - 8.0, x - 8.0);
-            return format!("M{exit_x:.1} {bottom:.1}V{below:.1}H{left:.1}V{y:.1}H{end:.1}");
+    /// Returns the places of a column, ordered by the mean height of their predecessors.
+    fn ordered_column(&self, column: usize) -> Vec<usize> {
+        let mut stack: Vec<usize> =
+            (0..self.places.len()).filter(|at| self.places[*at].column == column).collect();
+        stack
+            .order_by(|one, other| self.mean_source_y(*one).total_cmp(&self.mean_source_y(*other)));
+        stack
+    }
+
+    fn mean_source_y(&self, place: usize) -> f64 {
+        let sources = &self.places[place].sources;
+        let sum: f64 = sources.iter().map(|source| self.places[*source].middle()).sum();
+        sum / sources.len().max(1) as f64
+    }
+
+    /// Returns the width that the curves and labels of a column's incoming arrows need.
+    fn room_for_arrows(&self, column: usize) -> f64 {
+        let incoming = self.arrows.iter().filter(|arrow| self.places[arrow.to].column == column);
+        let label_width = incoming.map(|arrow| arrow.label_width).fold(0.0, f64::max);
+        if label_width > 0.0 { label_width + CURVE_WIDTH } else { 0.0 }
+    }
+
+    /// Puts the places below each other at `x`, each as wide as the widest, and returns that width.
+    fn stack_at(&mut self, x: f64, stack: &[usize]) -> f64 {
+        let width = stack.iter().map(|at| self.places[*at].width).fold(0.0, f64::max);
+        let mut y = MARGIN;
+        for at in stack {
+            let place = &mut self.places[*at];
+            place.x = x;
+            place.y = y;
+            place.width = width;
+            y += place.height + GAP;
+        }
+        self.height = self.height.max(y);
+        width
+    }
+
+    /// Sets each arrow's path, end and label position.
+    fn route(&mut self) {
+        for to in 0..self.places.len() {
+            let incoming = self.ordered_arrows(to);
+            let x = self.places[to].x;
+            let top = self.places[to].middle() - PORT_HEIGHT * incoming.len() as f64 / 2.0;
+            for (port, at) in incoming.into_iter().enumerate() {
+                let end = Point { x, y: top + PORT_HEIGHT * (port as f64 + 1.0) - 5.0 };
+                let path = self.path(&self.arrows[at], end);
+
+                let arrow = &mut self.arrows[at];
+                arrow.path = path;
+                arrow.end = end;
+                arrow.label = Point { x: x - arrow.label_width + 2.0, y: end.y - 5.0 };
+            }
         }
 
-        let mut at = (from.x + from.width, from.y + from.height / 2.0);
-        let mut path = format!("M{:.1} {:.1}", at.0, at.1);
-        // Curves to `(x, y)`, and continues horizontally to `end_x`.
-        let mut curve_to = |(x, y): (f64, f64), end_x: f64| {
-            let (half, from) = ((x - at.0) / 2.0, at.1);
-            let (left, right) = (at.0 + half, x - half);
-            let _ = write!(path, "C{left:.1} {from:.1} {right:.1} {y:.1} {x:.1} {y:.1}H{end_x:.1}");
-            at = (end_x, y);
-        };
-        for passage in &arrow.passages {
-            let Place { x, y, width, height, .. } = &self.places[*passage];
-            curve_to((*x, y + height / 2.0), x + width);
+        if self.arrows.iter().any(|arrow| arrow.is_back) {
+            self.height += PORT_HEIGHT;
         }
-        curve_to((start, y), x - 8.0);
+    }
+
+    /// Returns the arrows into a box in the vertical order of their sources, so that they do not
+    /// cross.
+    fn ordered_arrows(&self, to: usize) -> Vec<usize> {
+        let mut incoming: Vec<usize> =
+            (0..self.arrows.len()).filter(|at| self.arrows[*at].to == to).collect();
+        incoming.order_by(|one, other| self.source_y(*one).total_cmp(&self.source_y(*other)));
+        incoming
+    }
+
+    /// Returns the height at which an arrow leaves the last place before its target.
+    fn source_y(&self, arrow: usize) -> f64 {
+        let arrow = &self.arrows[arrow];
+        self.places[arrow.passages.last().copied().unwrap_or(arrow.from)].middle()
+    }
+
+    /// Returns the SVG path of an arrow whose tip is at `tip`. It ends by running under its label.
+    fn path(&self, arrow: &Arrow, tip: Point) -> String {
+        let from = &self.places[arrow.from];
+        let label_start = Point { x: tip.x - arrow.label_width, y: tip.y };
+        let end_x = tip.x - 8.0;
+
+        if arrow.is_back {
+            let exit = Point { x: from.right() - 12.0, y: from.bottom() };
+            let below = self.height;
+            let left = label_start.x - 8.0;
+            return format!("M{exit}V{below:.1}H{left:.1}V{:.1}H{end_x:.1}", tip.y);
+        }
+
+        let mut pen = Point { x: from.right(), y: from.middle() };
+        let mut path = format!("M{pen}");
+        for passage in arrow.passages.iter().map(|at| &self.places[*at]) {
+            let entry = Point { x: passage.x, y: passage.middle() };
+            pen = add_curve(&mut path, pen, entry, passage.right());
+        }
+        add_curve(&mut path, pen, label_start, end_x);
         path
     }
 }
 
+/// Curves from `from` to `to`, continues horizontally to `end_x`, and returns that end.
+fn add_curve(path: &mut String, from: Point, to: Point, end_x: f64) -> Point {
+    let half = (to.x - from.x) / 2.0;
+    let first_control = Point { x: from.x + half, y: from.y };
+    let second_control = Point { x: to.x - half, y: to.y };
+    let _ = write!(path, "C{first_control} {second_control} {to}H{end_x:.1}");
+    Point { x: end_x, y: to.y }
+}
+
 /// Marks the back edges of a depth-first search.
 fn mark_back_edges(count: usize, arrows: &mut [Arrow]) {
-    // A box's state is `None` before its visit, `Some(true)` during it, and then `Some(false)`.
-    fn visit(at: usize, arrows: &mut [Arrow], state: &mut [Option<bool>]) {
-        state[at] = Some(true);
-        for number in 0..arrows.len() {
-            let (from, to) = (arrows[number].from, arrows[number].to);
-            if from == at {
-                match state[to] {
-                    Some(is_open) => arrows[number].is_back = is_open,
-                    None => visit(to, arrows, state),
-                }
-            }
-        }
-        state[at] = Some(false);
-    }
-    let mut state = vec![None; count];
+    let mut visits = vec![Visit::Pending; count];
     for at in 0..count {
-        if state[at].is_none() {
-            visit(at, arrows, &mut state);
+        if visits[at] == Visit::Pending {
+            visit(at, arrows, &mut visits);
         }
     }
+}
+
+fn visit(at: usize, arrows: &mut [Arrow], visits: &mut [Visit]) {
+    visits[at] = Visit::InProgress;
+    for number in 0..arrows.len() {
+        if arrows[number].from != at {
+            continue;
+        }
+        let to = arrows[number].to;
+        match visits[to] {
+            Visit::Pending => visit(to, arrows, visits),
+            Visit::InProgress => arrows[number].is_back = true,
+            Visit::Done => {}
+        }
+    }
+    visits[at] = Visit::Done;
 }
 
 /// Moves each box to the right of all boxes with a forward arrow to it.
