@@ -125,6 +125,11 @@ impl GroupChart {
         self.downtimes.binary_search_by_key(&from, |downtime| downtime.time.from).ok()
     }
 
+    /// Whether `downtime` is only the wait for the group's first start, and so no outage.
+    pub(super) fn is_first_start(&self, downtime: &Downtime) -> bool {
+        downtime.is_first && self.first_start_end == Some(Moment(downtime.time.to))
+    }
+
     /// Formats a time, with its date if the evidence ends on another day.
     pub(super) fn time_text(&self, at: Moment) -> String {
         let (_, last) = self.history.span();

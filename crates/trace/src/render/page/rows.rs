@@ -41,6 +41,7 @@ pub(super) fn downtime(group: &GroupChart, downtime: &Downtime, view: Viewport) 
         "figure": downtime.figure,
         "lasted": nanos(downtime.lasted) / 1000,
         "open": downtime.is_open,
+        "first_start": group.is_first_start(downtime),
     });
     if downtime.has_own_row {
         data["row"] = downtime_row(group, downtime, view);

@@ -50,6 +50,28 @@ fn the_totals_begin_after_a_first_start_but_not_after_any_other_opening_gap() {
 }
 
 #[test]
+fn only_a_first_start_without_a_fault_is_listed_as_one() {
+    let first_starts = |files: &[&str]| {
+        let page = data_of(&chart(files));
+        Vec::from_iter(list(&page["downtimes"]).iter().map(|it| it["first_start"] == true))
+    };
+
+    assert_eq!(first_starts(JOURNALS), [true, false, false]);
+    for sample in ["incidents/rotated_in_crash_loop", "staged/wrong_ca_at_first_start"] {
+        assert!(!first_starts(&[&format!("{sample}.journal.gz")]).contains(&true), "{sample}");
+    }
+}
+
+#[test]
+#[ignore = "needs Chromium"]
+fn the_list_shows_failovers_in_red_but_not_the_first_start() {
+    let script = "return [...document.querySelectorAll('#elections a > span')]
+        .map(figure => figure.className).join();";
+    let classes = browser::ask("first-start", &chart(JOURNALS).html(), script);
+    assert_eq!(classes, "quiet,alarmed,alarmed");
+}
+
+#[test]
 fn a_lost_quorum_is_titled_with_its_cause() {
     for sample in ["kill_followers_restart", "jobs_without_quorum"] {
         let page = data_of(&chart(&[&format!("incidents/{sample}.journal.gz")]));
