@@ -4,10 +4,10 @@ use std::cmp::Reverse;
 
 use super::marks::{Class, Lane};
 use super::work_lane::within;
-use crate::explain::{History, Work};
+use crate::explain::{History, JobOutcome, Moment, Work};
 use crate::jobs::{JobHistory, Times, jobs};
 use crate::time::{Band, joined};
-use crate::{Name, OrderBy};
+use crate::{Fact, Name, OrderBy};
 
 const LANES_MAX: usize = 16;
 /// The most bands of one mark in a lane: about one for each pixel of a wide screen.
@@ -37,8 +37,9 @@ impl JobLanes {
 
         let active = history.work.iter().filter(|stretch| stretch.work != Work::Idle);
         let active = joined(active.map(|it| Band::new(it.from.0, it.until.0)).collect());
-        let (names, lanes) =
-            jobs.into_iter().map(|(name, job)| (name, lane(job, &active, shown))).unzip();
+        let names = jobs.iter().map(|(name, _)| name.clone()).collect();
+        let lanes =
+            jobs.into_iter().map(|(name, job)| lane(history, &name, job, &active, shown)).collect();
         JobLanes { names, lanes, left_out, troubled }
     }
 }
@@ -49,7 +50,7 @@ fn trouble(job: &JobHistory) -> impl Ord + use<> {
 }
 
 /// In the sorted times `active`, the work ran or may have run.
-fn lane(job: JobHistory, active: &[Band], shown: Band) -> Lane {
+fn lane(history: &History, name: &Name, job: JobHistory, active: &[Band], shown: Band) -> Lane {
     let Times { worked, failed, hung, degraded, missed, lost } = job.times;
 
     // An attempt is recorded when it ends, so a continuous job may run after all that is known.
@@ -61,16 +62,35 @@ fn lane(job: JobHistory, active: &[Band], shown: Band) -> Lane {
         unobserved.extend(within(active, Band::new(last_end, shown.to)));
     }
 
+    let (interrupted, failed) =
+        failed.into_iter().partition(|attempt| is_interrupted(history, name, *attempt));
+
     let all = [
         (Class::Unobserved, unobserved),
         (Class::Work, worked),
         (Class::Failing, failed),
+        (Class::Interrupted, interrupted),
         (Class::Hung, hung),
         (Class::Condition, degraded),
         (Class::Missed, missed),
         (Class::GivenUp, lost),
     ];
     all.into_iter().map(|(class, bands)| (class, bounded(bands, shown))).collect()
+}
+
+/// Whether the unsuccessful `attempt` of `job` did not fail by itself: a crash or a stop ended it,
+/// or its leader died without seeing its end. No record says which job caused a crash, so the
+/// culprit's attempt counts as interrupted too.
+fn is_interrupted(history: &History, job: &Name, attempt: Band) -> bool {
+    // An attempt's band ends at its record.
+    let end = Moment(attempt.to);
+    history.during(end, end).iter().any(|event| match &event.record.fact {
+        Fact::JobAttempt(recorded) if recorded.job == *job => {
+            let outcome = JobOutcome::of(&recorded.outcome);
+            matches!(outcome, JobOutcome::Interrupted | JobOutcome::Unknown)
+        }
+        _ => false,
+    })
 }
 
 /// Returns the visible bands in order. If they are too many, it closes the shortest gaps, so that

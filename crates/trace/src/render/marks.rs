@@ -22,6 +22,7 @@ pub(super) enum Class {
     GivenUp,
     Gone,
     Hung,
+    Interrupted,
     Leader,
     Leaderless,
     Lease,
@@ -80,10 +81,11 @@ pub(super) const WORK: [Mark; 6] = [
 ];
 
 /// The marks of a job's lane. Each covers those before it. `page.html` relies on their order.
-pub(super) const JOB: [Mark; 7] = [
+pub(super) const JOB: [Mark; 8] = [
     Mark { class: Class::Unobserved, legend: "unobserved", top: -4.0, height: 8.0 },
     Mark { class: Class::Work, legend: "work runs", top: -4.0, height: 8.0 },
     Mark { class: Class::Failing, legend: "failing attempt", top: -4.0, height: 8.0 },
+    Mark { class: Class::Interrupted, legend: "interrupted attempt", top: -3.0, height: 6.0 },
     Mark { class: Class::Hung, legend: "job hangs", top: -5.0, height: 10.0 },
     Mark { class: Class::Condition, legend: "job has a condition", top: 5.0, height: 2.0 },
     Mark { class: Class::Missed, legend: "due, not started", top: -2.0, height: 4.0 },
@@ -109,6 +111,7 @@ impl Class {
             Class::GivenUp => "given-up",
             Class::Gone => "gone",
             Class::Hung => "hung",
+            Class::Interrupted => "interrupted",
             Class::Leader => "leader",
             Class::Leaderless => "leaderless",
             Class::Lease => "lease",

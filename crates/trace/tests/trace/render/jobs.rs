@@ -16,7 +16,9 @@ const FREEZE: &[&str] = &["frozen_scheduler.journal.gz"];
 /// The positions of marks in a job's lane, and in the work's.
 const UNOBSERVED: usize = 0;
 const WORKED: usize = 1;
-const HUNG: usize = 3;
+const FAILED: usize = 2;
+const INTERRUPTED: usize = 3;
+const HUNG: usize = 4;
 const TROUBLED: usize = 5;
 
 #[test]
@@ -28,6 +30,31 @@ fn a_hung_job_is_marked_in_its_lane_and_in_that_of_the_work() {
     assert_eq!(Vec::from_iter(hung.map(|job| &job[0])), ["report"]);
     assert!(!list(&page["work"][TROUBLED]).is_empty());
     assert!(chart.svg().contains(">report</text>") && chart.svg().contains("job hangs"));
+}
+
+#[test]
+fn a_job_that_its_neighbours_crash_interrupts_is_not_marked_as_failing() {
+    let chart = chart(&["incidents/job_kills_its_process.journal.gz"]);
+    let page = data_of(&chart);
+
+    let neighbour = list(&page["jobs"]).iter().find(|job| job[0] == "tick").expect("a lane");
+    assert!(list(&neighbour[1][FAILED]).is_empty(), "{neighbour}");
+    assert!(!list(&neighbour[1][INTERRUPTED]).is_empty(), "{neighbour}");
+    assert!(chart.svg().contains("interrupted attempt"));
+}
+
+#[test]
+fn an_attempt_that_fails_or_times_out_is_not_marked_as_interrupted() {
+    let outcomes = ["failed", "timed_out", "interrupted", "unknown"];
+    let attempts = outcomes.into_iter().zip(0..).map(|(it, second)| (it.to_owned(), second, it));
+    let page = data_of(&chart_of_attempts(attempts));
+
+    let jobs_with = |mark: usize| {
+        let marked = list(&page["jobs"]).iter().filter(|job| !list(&job[1][mark]).is_empty());
+        Vec::from_iter(marked.map(|job| job[0].clone()))
+    };
+    assert_eq!(jobs_with(FAILED), ["failed", "timed_out"]);
+    assert_eq!(jobs_with(INTERRUPTED), ["interrupted", "unknown"]);
 }
 
 #[test]
