@@ -37,7 +37,7 @@ impl Axis {
         self.left + self.width * since as f64 / self.time.len().max(1) as f64
     }
 
-    /// Returns a strip of at least one pixel for each visible band, merging those that nearly touch.
+    /// Returns a strip of at least a pixel for each visible band. Those that nearly touch merge.
     pub(super) fn strips(&self, bands: &[Band]) -> Vec<Strip> {
         let mut strips: Vec<Strip> = Vec::new();
         for band in bands.iter().filter(|band| band.meets(self.time)) {

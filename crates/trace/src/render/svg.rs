@@ -102,7 +102,7 @@ impl Svg {
     }
 
     pub(super) fn arrow(&mut self, class: &str, from: Point, to: Point) {
-        // The head is a vector along the arrow. Each barb ends half of that to one side of its base.
+        // The head is a vector along the arrow. Each barb ends half as far to the side of its base.
         let length = (to.x - from.x).hypot(to.y - from.y).max(0.1);
         let head_x = (to.x - from.x) / length * ARROWHEAD_LENGTH;
         let head_y = (to.y - from.y) / length * ARROWHEAD_LENGTH;
