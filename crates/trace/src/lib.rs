@@ -55,6 +55,8 @@
 //! Memory does not grow with the input: a record is emitted as soon as its cluster and its time are
 //! known, and at the latest when its file ends.
 
+#![warn(clippy::mod_module_files, clippy::too_many_lines)]
+
 mod advice;
 pub mod agents;
 mod check;

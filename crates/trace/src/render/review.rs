@@ -31,7 +31,7 @@ pub(super) fn review_lines(review: &Review, duration: &str) -> Option<Value> {
 
     let mut lines = Vec::new();
     for line in &review.cause_lines(Form::Full) {
-        let (label, text) = line.text.split_once(": ").unwrap_or(("", &line.text));
+        let (label, text) = line.parts();
         if !text.is_empty() {
             lines.push(labelled(label, text));
         }

@@ -4,6 +4,8 @@ use std::collections::HashSet;
 
 use crate::advice::{Advice, Target};
 
+const AFTER_LABEL: &str = ": ";
+
 /// The report of `hustings why`, which has each list in its short form, or that of `explain`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Form {
@@ -15,17 +17,32 @@ pub(crate) enum Form {
 pub(crate) struct Line {
     pub(crate) text: String,
     pub(crate) remedy: Option<Advice>,
+    /// The length of the label with which the text begins, or 0.
+    label_len: usize,
     /// Whether it counts lost runs, so that its remedy repeats them.
     pub(super) is_of_losses: bool,
 }
 
 impl Line {
     pub(super) fn new(text: impl Into<String>) -> Line {
-        Line { text: text.into(), remedy: None, is_of_losses: false }
+        Line { text: text.into(), remedy: None, label_len: 0, is_of_losses: false }
+    }
+
+    /// `LABEL: TEXT`
+    pub(super) fn labelled(label: &str, text: &str) -> Line {
+        Line { label_len: label.len(), ..Line::new(format!("{label}{AFTER_LABEL}{text}")) }
+    }
+
+    /// Returns the label, which may be empty, and the rest of the text.
+    pub(crate) fn parts(&self) -> (&str, &str) {
+        match self.label_len {
+            0 => ("", &self.text),
+            len => (&self.text[..len], &self.text[len + AFTER_LABEL.len()..]),
+        }
     }
 
     pub(super) fn of_losses(text: String, remedy: Option<Advice>) -> Line {
-        Line { text, remedy, is_of_losses: true }
+        Line { remedy, is_of_losses: true, ..Line::new(text) }
     }
 
     pub(super) fn with_remedy(self, remedy: impl Into<Option<Advice>>) -> Line {

@@ -88,7 +88,7 @@ impl Review {
     fn fault_line(&self, fault: &Fault, rank: Rank, form: Form) -> Line {
         let now = self.state.at;
         let Finding { diagnosis, advice, .. } = Finding::of(fault, now);
-        let remedy = self.shows_remedy(fault, form).then_some(advice);
+        let remedy = self.shows_remedy(fault, rank, form).then_some(advice);
         if !fault.cause.is_finding() {
             return Line::new("").with_remedy(remedy);
         }
@@ -97,15 +97,20 @@ impl Review {
         let has_evidence =
             rank == Rank::Cause || form == Form::Full || QUOTED.contains(&fault.cause);
         let what = if has_evidence { diagnosis.summary() } else { diagnosis.headline() };
-        let text = match rank {
-            Rank::Cause => format!("Cause: {what}."),
-            Rank::Also => format!("Also at {}: {what}.", fault.at.shown(now)),
+        let label = match rank {
+            Rank::Cause => "Cause".to_owned(),
+            Rank::Also => format!("Also at {}", fault.at.shown(now)),
         };
-        Line::new(text).with_remedy(remedy)
+        Line::labelled(&label, &format!("{what}.")).with_remedy(remedy)
     }
 
-    fn shows_remedy(&self, fault: &Fault, form: Form) -> bool {
+    fn shows_remedy(&self, fault: &Fault, rank: Rank, form: Form) -> bool {
         if fault.is_routine() {
+            return false;
+        }
+        // While a problem holds, the lessons of side faults can wait for `hustings explain`.
+        let is_lesson = rank == Rank::Also && fault.is_past;
+        if is_lesson && form == Form::Short && self.is_newest && self.has_present_remedy() {
             return false;
         }
         // The lines on the present state have the remedy for a fault that still holds.
@@ -143,15 +148,15 @@ impl Review {
             _ => false,
         };
 
-        let mut text = work.describe(!is_gap_shown, self.state.at);
+        let mut line = work.line(!is_gap_shown, self.state.at);
         if !others.is_empty() {
             let others = others.iter().map(|it| format!("{} in T{}", it.node, it.term));
-            text += &format!(" Likewise: {}.", list(&Vec::from_iter(others)));
+            line.text += &format!(" Likewise: {}.", list(&Vec::from_iter(others)));
         }
 
         // A lost lease has the remedy of its cause.
         let remedy = (!work.has_lost_lease()).then(|| Advice::new(work.advice()));
-        Line::new(text).with_remedy(remedy)
+        line.with_remedy(remedy)
     }
 }
 

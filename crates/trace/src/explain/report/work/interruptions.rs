@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use serde_json::{Value, json};
 
 use crate::explain::diagnosis::{DroppedWork, IdleJob, IdleReason};
+use crate::explain::report::lines::Line;
 use crate::explain::report::words::{grouped, short_list};
 use crate::explain::timeline::{Moment, Reason, iso, spoken};
 
@@ -78,7 +79,7 @@ impl DroppedWork {
     }
 
     /// `has_gap`: also say for how long no work ran.
-    pub(in crate::explain::report) fn describe(&self, has_gap: bool, now: Moment) -> String {
+    pub(in crate::explain::report) fn line(&self, has_gap: bool, now: Moment) -> Line {
         let how = if self.cause == Reason::DrainLimit {
             format!("reached its drain limit of {}", spoken(self.drain_limit))
         } else {
@@ -93,6 +94,7 @@ impl DroppedWork {
         // A frozen member records the drop when it thaws, though its guard may have acted in time.
         let when = if self.has_lost_lease() { "by" } else { "at" };
         let time = self.at.shown(now);
-        format!("Work dropped {when} {time}: {} {how} in T{}{gap}.", self.node, self.term)
+        let text = format!("{} {how} in T{}{gap}.", self.node, self.term);
+        Line::labelled(&format!("Work dropped {when} {time}"), &text)
     }
 }
