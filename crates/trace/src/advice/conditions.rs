@@ -53,8 +53,8 @@ fn of_membership(it: &Situation<'_>) -> Option<Advice> {
              two processes run under that name, stop one and restart the other."
         )),
         (DiskNotAdmitted, Case::ReplacedDisk, None) => Advice::new(format!(
-            "stop {who}, and return each to its newest data directory: the present one was replaced \
-             by that, and has no vote. If that directory is lost, see docs/recovery.md."
+            "stop {who}, and return each to its newest directory: the present one was replaced by \
+             that, and has no vote. If that directory is lost, see docs/recovery.md."
         )),
         (DiskNotAdmitted, ..) => Advice::new(format!(
             "bring back the other voters: only a leader admits the disk of {who}. If a majority \

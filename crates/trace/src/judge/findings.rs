@@ -47,12 +47,12 @@ fn no_leader(state: &GroupState) -> Option<Problem> {
         return None;
     }
 
-    // Each member that reports may have learned from the others that there is a leader.
+    // Only a member that reports shows that, unless it has learned of a leader from the others.
     let sources = state.members.iter().filter(|(_, it)| it.presence == Presence::Reports);
     let sources = Vec::from_iter(sources.map(|(node, _)| &**node));
     let has_broken_link =
         |node: &&str| state.reports.iter().any(|it| it.node == *node && it.is_of_broken_link());
-    if !sources.is_empty() && sources.iter().all(has_broken_link) {
+    if sources.iter().all(has_broken_link) {
         return None;
     }
 

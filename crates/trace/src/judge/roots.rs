@@ -3,11 +3,11 @@
 
 use hustings::internal::codes::ConditionCause;
 use hustings::internal::conditions::ConditionKind::{
-    self, ClusterExists, CommandFailing, CommitStalled, DiskAdmissionImpossible, DiskNotAdmitted,
-    JobFailing, JobGaveUp, JobMissed, JobOrderIgnored, JobOverdue, JobPaused, JobRetrying,
-    JobTable, JobUndeclared, LeadsWithoutWork, NoLeader, NoQuorum, NotAMember, OtherBootstrap,
-    OtherCluster, StorageFailed, TermExhausted, TooFar, UnknownNode, WaitsForMembers, WorkFailing,
-    WorkStalled, WrongAddress,
+    self, CertificateExpiring, ClusterExists, CommandFailing, CommitStalled,
+    DiskAdmissionImpossible, DiskNotAdmitted, JobFailing, JobGaveUp, JobMissed, JobOrderIgnored,
+    JobOverdue, JobPaused, JobRetrying, JobTable, JobUndeclared, LeadsWithoutWork, NoLeader,
+    NoQuorum, NotAMember, OtherBootstrap, OtherCluster, StorageFailed, TermExhausted, TooFar,
+    UnknownNode, WaitsForMembers, WorkFailing, WorkStalled, WrongAddress,
 };
 
 use super::problem::{Problem, ProblemKind};
@@ -77,9 +77,14 @@ fn roots_without_leader(state: &GroupState, problem: &Problem) -> &'static [Root
             Any(DiskNotAdmitted),
             Any(NotAMember),
         ],
-        Some(NoQuorum) => {
-            &[Any(DiskAdmissionImpossible), Newcomer, AbsentVoter, Any(WrongAddress), Any(TooFar)]
-        }
+        Some(NoQuorum) => &[
+            Any(DiskAdmissionImpossible),
+            Newcomer,
+            AbsentVoter,
+            Any(WrongAddress),
+            Any(TooFar),
+            EXPIRY,
+        ],
         Some(DiskNotAdmitted) => &[Any(DiskAdmissionImpossible), Any(NoQuorum), AbsentVoter],
         Some(NotAMember | ClusterExists) => &[Any(DiskAdmissionImpossible)],
         Some(WaitsForMembers) => &[Any(DiskAdmissionImpossible), Newcomer, Any(WrongAddress)],
@@ -90,6 +95,8 @@ fn roots_without_leader(state: &GroupState, problem: &Problem) -> &'static [Root
     }
 }
 
+/// Members with expired certificates run, and must not be restarted.
+const EXPIRY: Root = Caused(CertificateExpiring, ConditionCause::Expired);
 /// While the client is blocked, every job stands still.
 const BLOCK: Root = Caused(WorkStalled, ConditionCause::Blocked);
 

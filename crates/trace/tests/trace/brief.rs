@@ -195,3 +195,14 @@ fn members_that_were_all_down_are_still_an_outage() {
         assert!(review.brief().contains(" no quorum for "), "{review}");
     }
 }
+
+/// A rollout has replaced `n2` and `n3` by `new2` and `new3` on empty disks. With TLS, they wait
+/// for `new1`, and cannot see the cluster that `n1` still has.
+#[test]
+fn no_remedy_starts_the_member_that_would_found_a_second_cluster() {
+    let (_, review) = whole("renamed_members.journal");
+    let remedies = review.remedies();
+
+    assert!(remedies.starts_with("Do: start no more new members"), "{review}");
+    assert!(remedies.contains("bring back n2 and n3") && !remedies.contains("new1"), "{review}");
+}

@@ -129,6 +129,12 @@ impl Report<'_> {
     }
 
     fn links(&self) -> Vec<String> {
+        // That message has the cause for each peer.
+        let quoted = "so no leader can be elected: ";
+        if !self.is_full && self.lines.iter().any(|line| line.contains(quoted)) {
+            return Vec::new();
+        }
+
         let listed = self.list("Broken links").join("\n");
         let errors = all(&self.json["facts"]["links"]).iter().map(|it| text(&it["message"]));
         errors.filter(|error| !listed.contains(error)).map(|it| format!("the error {it}")).collect()

@@ -156,38 +156,6 @@ impl Fault {
         )
     }
 
-    /// Whether the judge of the present has the remedy for this fault while it lasts. The others
-    /// have a remedy that only the past shows, such as the direction of a cut.
-    pub(crate) fn is_judged_in_present(&self) -> bool {
-        use Cause::{
-            CertificateExpired, CommitStalled, Drained, FailedDisk, JobPaused, JobUndeclared,
-            NoQuorum, NoWorker, SlowDisk, Unknown, WorkFailed, WorkFinished, WorkSilent,
-            WorkStalled,
-        };
-
-        match self.remedy {
-            Remedy::FindProgram | Remedy::InspectTask(_) => false,
-            Remedy::Of(..) => true,
-            _ => matches!(
-                self.cause,
-                CertificateExpired
-                    | CommitStalled
-                    | Drained
-                    | FailedDisk
-                    | JobPaused
-                    | JobUndeclared
-                    | NoQuorum
-                    | NoWorker
-                    | SlowDisk
-                    | Unknown
-                    | WorkFailed
-                    | WorkFinished
-                    | WorkSilent
-                    | WorkStalled
-            ),
-        }
-    }
-
     /// Adds another fault with the same cause.
     pub(crate) fn join(&mut self, other: Fault) {
         if self.remedy == Remedy::General && self.members == other.members {

@@ -3,8 +3,9 @@
 
 use std::collections::BTreeSet;
 
+use hustings::internal::conditions::Area;
 use hustings::internal::conditions::ConditionKind::{
-    self, JobFailing, JobGaveUp, JobMissed, WorkFailing,
+    self, JobFailing, JobGaveUp, JobMissed, OtherCluster, TooFar, WorkFailing, WrongAddress,
 };
 
 use hustings::internal::codes::ConditionCause;
@@ -15,7 +16,7 @@ use super::review::Review;
 use super::signs::describe_condition;
 use super::words::short_list;
 use crate::advice::{self, Advice};
-use crate::explain::diagnosis::Cause;
+use crate::explain::diagnosis::{Cause, Fault, Remedy};
 use crate::explain::timeline::Reported;
 use crate::judge::{Entry, ProblemKind};
 
@@ -58,15 +59,51 @@ impl Review {
             && problems.any(|it| it.severity.is_some() && it.remedy.is_some())
     }
 
+    /// Whether the judge has given the remedy for a fault that still holds. The other faults have a
+    /// remedy that only the past shows, such as the direction of a cut.
+    pub(super) fn has_remedy_for(&self, fault: &Fault) -> bool {
+        use Cause::{
+            CertificateExpired, CommitStalled, Drained, FailedDisk, JobPaused, JobUndeclared,
+            Misconfigured, NoQuorum, NoWorker, ShortTimeouts, SlowDisk, Unknown, WorkFailed,
+            WorkFinished, WorkSilent, WorkStalled,
+        };
+
+        // Work that keeps failing has many short faults, of which the newest may just be over.
+        let is_present = !fault.is_past || (self.is_newest && fault.is_of_work());
+        if !is_present || !self.has_present_remedy() {
+            return false;
+        }
+
+        let mut roots = self.state.judgement.problems.iter().filter(|it| !it.is_consequence);
+        match (&fault.remedy, fault.cause) {
+            (Remedy::FindProgram | Remedy::InspectTask(_), _) => false,
+            (Remedy::Of(..), _) => true,
+            (
+                _,
+                CertificateExpired | CommitStalled | FailedDisk | NoQuorum | SlowDisk | Unknown,
+            ) => true,
+            (_, ShortTimeouts) => roots.any(|it| it.condition() == Some(TooFar)),
+            (Remedy::General, Misconfigured) => {
+                roots.any(|it| matches!(it.condition(), Some(OtherCluster | WrongAddress)))
+            }
+            (
+                _,
+                Drained | JobPaused | JobUndeclared | NoWorker | WorkFailed | WorkFinished
+                | WorkSilent | WorkStalled,
+            ) => roots.any(|it| it.area() != Area::Cluster),
+            _ => false,
+        }
+    }
+
     /// An older member does not report which runs were in progress, but its past attempts show it.
     fn unrecorded_suspects(&self) -> Option<Line> {
-        let cause = self.verdict.causes.first().filter(|it| it.is_judged_in_present())?;
+        let cause = self.verdict.causes.first().filter(|it| self.has_remedy_for(it))?;
         let suspects = cause.suspects();
 
         let mut reports = self.state.reported.iter().filter_map(|it| it.details.as_ref());
         let is_recorded =
             reports.any(|it| it.cause.as_deref() == Some(ConditionCause::Died.code()));
-        if suspects.is_empty() || is_recorded || !self.has_present_remedy() {
+        if suspects.is_empty() || is_recorded {
             return None;
         }
 
@@ -96,9 +133,11 @@ impl Review {
         Line::new(text + ".").with_remedy(state.advice())
     }
 
-    /// Whether the table of voters or a condition's message has said the same.
+    /// Whether the message of `no_quorum` is quoted, which has the cause for each peer.
     fn explains_broken_links(&self) -> bool {
-        self.state.leader.is_none() && !self.state.reported.is_empty()
+        let mut roots = self.state.judgement.problems.iter().filter(|it| !it.is_consequence);
+        self.state.leader.is_none()
+            && roots.any(|it| it.condition() == Some(ConditionKind::NoQuorum))
     }
 
     fn lost_line(&self, form: Form) -> Option<Line> {

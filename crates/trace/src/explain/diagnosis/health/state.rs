@@ -108,8 +108,8 @@ fn has_state(contact: &Contact<'_>, reported: &[Reported], node: &Name) -> bool 
         it.node == *node
             && (it.is(ConditionKind::WaitsForMembers) || it.is(ConditionKind::ClusterExists))
     });
-    let last = contact.recent.iter().rfind(|event| event.node() == node);
-    !is_empty && last.is_some_and(|event| event.record.term > Some(0))
+    let mut own = contact.recent.iter().filter(|event| event.node() == node);
+    !is_empty && own.any(|event| event.record.term > Some(0))
 }
 
 fn is_barred(contact: &Contact<'_>, node: &Name) -> bool {

@@ -114,7 +114,7 @@ impl Review {
             return false;
         }
         // The lines on the present state have the remedy for a fault that still holds.
-        if !fault.is_past && fault.is_judged_in_present() && self.has_present_remedy() {
+        if self.has_remedy_for(fault) {
             return false;
         }
         // Lost runs have their remedy in the jobs table, and ended records in the status line.
