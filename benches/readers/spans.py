@@ -35,14 +35,43 @@ def nested_agents(count: int) -> Iterator[str]:
     def call(depth: int) -> str:
         name = "invoke_agent" if depth + 1 < count else "chat"
         values = {"gen_ai.operation.name": name, "gen_ai.agent.name": f"a{depth % 7}"}
-        pairs = (
-            f'{{"key":"{key}","value":{{"stringValue":"{it}"}}}}' for key, it in values.items()
-        )
         parent = f',"parentSpanId":"{depth:016x}"' if depth else ""
-        more = f'{parent},"attributes":[{",".join(pairs)}]'
+        more = parent + attributes(dict(values))
         return span(1, depth + 1, name, depth * 1000, (2 * count - depth) * 1000, more)
 
     return batches(map(call, range(count)))
+
+
+def attributes(values: dict[str, str | int]) -> str:
+    def typed(value: str | int) -> str:
+        return f'{{"{"intValue" if isinstance(value, int) else "stringValue"}":"{value}"}}'
+
+    pairs = (f'{{"key":"{key}","value":{typed(it)}}}' for key, it in values.items())
+    return f',"attributes":[{",".join(pairs)}]'
+
+
+def lost_steps(count: int) -> Iterator[str]:
+    """One trace of tasks. Each loses its worker after a model call, whose parent is missing."""
+
+    def task(number: int) -> Iterator[str]:
+        root, at = number * 10 + 1, number * SECOND
+        own: dict[str, str | int] = {"agent.task.id": f"t-{number}"}
+        step = own | {"agent.task.step": "write", "agent.task.worker": "writer"}
+
+        def child(index: int, name: str, values: dict[str, str | int], parent: int = root) -> str:
+            more = f',"parentSpanId":"{parent:016x}"{attributes(values)}'
+            return span(1, root + index, name, at + index * 100, at + index * 100 + 50, more)
+
+        def leader(term: int) -> dict[str, str | int]:
+            return {"raft.node.id": "n1", "raft.fence": term, "raft.election.id": f"a/main/{term}"}
+
+        yield span(1, root, "task.announce", at, at + 10, attributes(own))
+        yield child(1, "task.award", step | leader(2))
+        yield child(2, "chat", {"gen_ai.operation.name": "chat"}, parent=root + 9)
+        yield child(3, "task.award", step | leader(3))
+        yield child(4, "task.report", own | leader(3) | {"agent.task.outcome": "done"})
+
+    return batches(line for number in range(count) for line in task(number))
 
 
 def agent_tasks(count: int) -> Iterator[str]:

@@ -403,6 +403,42 @@ async fn the_attempts_that_were_cut_off_are_counted_apart_from_those_that_failed
     }
 }
 
+#[tokio::test]
+async fn job_list_ends_with_the_problem_that_keeps_a_job_from_running() {
+    let mut overdue = condition("job_overdue", "page", true);
+    overdue["jobs"] = json!(["report"]);
+    let job = json!({"name": "report", "declared": true, "attempt": 1, "failures": 0, "missed": 0});
+    let [a, ..] = group(|[a, ..]| {
+        a["conditions"] = json!([overdue, condition("leads_without_work", "page", true)]);
+        a["jobs"] = json!([job]);
+    })
+    .await;
+
+    let (_, list, _) = ask(&["job", "list", "--timeout", "60s", &a]).await;
+    let (_, status, _) = ask(&["status", "--timeout", "60s", &a]).await;
+
+    assert!(list.contains("state: overdue"), "{list}");
+    assert!(list.lines().last().is_some_and(|it| it.starts_with("  Do: ")), "{list}");
+    assert_eq!(list.lines().last(), status.lines().last());
+}
+
+#[tokio::test]
+async fn the_gate_before_an_undrain_does_not_wait_for_that_undrain() {
+    for (is_drained, exit) in [(true, 0), (false, 1)] {
+        let [a, ..] = group(|[a, ..]| {
+            a["drained"] = is_drained.into();
+            a["work"] = json!({"state": "waiting", "failures": 0, "application": "ready"});
+            a["conditions"] = json!([condition("leads_without_work", "page", true)]);
+        })
+        .await;
+
+        let deadline = if is_drained { "60s" } else { "2s" };
+        let (code, out, err) =
+            ask(&["trial", "--ready-only", "--watch", "1s", "--deadline", deadline, &a]).await;
+        assert_eq!(code.min(1), exit, "{out}{err}");
+    }
+}
+
 /// Asserts the codes of the verdict, its severity and its problems. Exit status 1 blocks a rollout.
 async fn assert_verdict(address: &str, exit: i32, expected: &str) {
     let (code, out, err) = ask(&["status", "--json", "--timeout", "60s", address]).await;

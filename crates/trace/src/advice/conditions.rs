@@ -23,9 +23,9 @@ fn of_membership(it: &Situation<'_>) -> Option<Advice> {
 
     Some(match (it.kind, it.case, it.leader) {
         (WaitsForMembers, ..) => Advice::new(format!(
-            "start {who}, or correct the address: a new cluster needs every member once. If this \
-             cluster has run before, bring back its disks instead: a new one has lower fencing \
-             tokens. A node that joins a cluster needs the setting `join`."
+            "if this cluster has run before, bring its members back with their names and disks: a \
+             new one has lower fencing tokens. Otherwise start {who}, or correct the address: a new \
+             cluster needs every member once. A node that joins a cluster needs the setting `join`."
         )),
         (ClusterExists, _, Some(_)) => {
             Advice::new(format!("restart {who} with the current members as the peers."))

@@ -80,3 +80,14 @@ pub(crate) fn found_no_second_cluster(
          and without the state of the jobs. {step}{way_out}"
     ))
 }
+
+/// `newcomers` have seen a cluster with their name, of which no member is known here.
+pub(crate) fn find_the_cluster(newcomers: &BTreeSet<&str>) -> Advice {
+    let newcomers = named(newcomers).unwrap_or_default();
+    Advice::new(format!(
+        "stop {newcomers}: a plain restart would found a second cluster, with lower fencing tokens. \
+         If the existing cluster runs, start each with its members as the peers. Otherwise bring \
+         its members back, with the same names and disks. If those disks are lost, see \
+         docs/recovery.md."
+    ))
+}

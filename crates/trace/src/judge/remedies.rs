@@ -101,6 +101,10 @@ fn of_newcomers(state: &GroupState, problem: &Problem) -> Option<Advice> {
         return None;
     }
 
+    if state.members.values().all(|member| !member.has_state) {
+        return Some(members::find_the_cluster(&names(newcomers)));
+    }
+
     let former = absent(state, &[Certificate, Displaced, Exited, Silent]);
     Some(members::found_no_second_cluster(&names(newcomers), &former, state.leader.is_some()))
 }

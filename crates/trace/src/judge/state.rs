@@ -215,16 +215,18 @@ impl GroupState {
     /// Returns the nodes with empty disks that wait to found a cluster, although one exists. That
     /// happens when a rollout renames the members. With TLS, they cannot see the other cluster.
     pub(super) fn newcomers(&self) -> BTreeSet<&Name> {
-        if !self.members.values().any(|member| member.has_state) {
-            return BTreeSet::new();
+        let waiting = self.reports_of(ConditionKind::WaitsForMembers);
+        let refusing = self.reports_of(ConditionKind::ClusterExists);
+        let nodes = waiting.chain(refusing.clone()).map(|report| &report.node);
+
+        if self.members.values().any(|member| member.has_state) {
+            let is_outside =
+                |node: &&Name| self.members.get(*node).is_none_or(|it| it.seat == Seat::Outside);
+            return nodes.filter(is_outside).collect();
         }
 
-        let waiting = self.reports_of(ConditionKind::WaitsForMembers);
-        let waiting = waiting.chain(self.reports_of(ConditionKind::ClusterExists));
-        let nodes = waiting.map(|report| &report.node);
-        nodes
-            .filter(|node| self.members.get(*node).is_none_or(|it| it.seat == Seat::Outside))
-            .collect()
+        // No old member is left to ask, but a new one remembers it until its own restart.
+        if refusing.count() > 0 { nodes.collect() } else { BTreeSet::new() }
     }
 }
 

@@ -150,3 +150,15 @@ async fn a_journal_that_cannot_be_written_is_shown_and_leaves_the_group_healthy(
     assert!(reading.problems.iter().all(|(code, _)| code == "journal_unwritten"), "{reading:?}");
     assert!(reading.remedies.iter().all(|it| it.starts_with("free space")), "{reading:?}");
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_drained_leader_is_not_said_to_lack_the_jobs() {
+    let scene = SCENES.iter().find(|it| it.raises == [ConditionKind::LeadsWithoutWork]);
+    let stage = staged(scene.expect("its scene")).await;
+
+    // `job_undeclared` is raised after 30 s.
+    sleep(60 * SECOND).await;
+
+    assert!(!stage.conditions().await.contains(&ConditionKind::JobUndeclared));
+    assert_eq!(read(&stage.ask().await).remedies.len(), 1);
+}

@@ -140,3 +140,62 @@ fn election_term(record: &Record) -> Option<u64> {
         _ => None,
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use hustings::Leadership;
+    use hustings::observer::journal::Journal;
+    use hustings::testing::TestCluster;
+    use hustings_trace::Reader;
+    use tokio::time::sleep;
+
+    use super::*;
+
+    const DELAY: Duration = Duration::from_millis(20);
+
+    /// The leader hands over, and all members end while the successor asks for votes.
+    async fn selected_term(is_clean_stop: bool) -> u64 {
+        let file = tempfile::NamedTempFile::new().expect("a file");
+        let journal = Journal::create(file.path()).expect("a journal");
+        let observer = journal.clone();
+        let builder = TestCluster::builder(3).configure(move |_, it| {
+            it.tolerate_pauses(Duration::from_secs(2)).observer(observer.clone())
+        });
+        let work = |lead: Leadership| async move {
+            lead.lost().await;
+            Ok(())
+        };
+        let cluster = builder.start(work).await.expect("it starts");
+        let leader = cluster.leader().await;
+        sleep(Duration::from_secs(5)).await;
+
+        let mut others = cluster.members();
+        others.retain(|member| *member != leader);
+        cluster.network().shape_all(|link| link.delay = DELAY..DELAY * 11 / 10);
+        let (old, successor) = (cluster.elector(&leader), others[0].clone());
+        tokio::spawn(async move { old.transfer_to(Some(successor)).await });
+        while cluster.elector(&others[0]).view().term.0 < 2 {
+            sleep(Duration::from_millis(1)).await;
+        }
+
+        cluster.kill(&leader).await;
+        cluster.kill(&others[1]).await;
+        match is_clean_stop {
+            true => cluster.stop(&others[0]).await.expect("it stops"),
+            false => sleep(Duration::from_secs(20)).await,
+        }
+
+        journal.flush().expect("it is written");
+        let mut votes = CastVotes::new(None);
+        Reader::new().read_file(file.path(), &mut |record| votes.add(&record.expect("a record")));
+        *votes.groups.values().find_map(selected).expect("an election").0
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_campaign_is_skipped_only_if_its_candidates_stop_has_ended_it() {
+        assert_eq!(selected_term(true).await, 1);
+        assert_eq!(selected_term(false).await, 2);
+    }
+}

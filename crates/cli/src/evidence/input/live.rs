@@ -314,4 +314,14 @@ mod tests {
             assert_eq!(address(Path::new(text)), None, "{text}");
         }
     }
+
+    #[test]
+    fn a_higher_timeout_is_advised_only_if_that_limit_was_reached() {
+        let mut live = LiveJournals::default();
+        live.add(Member::default(), Err(DownloadError::Stalled("no data".to_owned())));
+        live.add(Member::default(), Err(DownloadError::Failed("too large".to_owned())));
+
+        let advises_timeout = live.missing.iter().map(|it| it.remedy.contains("--timeout"));
+        assert_eq!(Vec::from_iter(advises_timeout), [true, false]);
+    }
 }

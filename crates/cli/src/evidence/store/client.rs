@@ -293,3 +293,30 @@ fn parse_retry_after(retry_after: &str) -> Option<Duration> {
     let date = jiff::fmt::rfc2822::DateTimeParser::new().parse_timestamp(retry_after).ok()?;
     date.duration_since(jiff::Timestamp::now()).try_into().ok()
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_body_that_is_too_slow_has_the_limit_and_a_remedy() {
+        use std::io::Write;
+
+        let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
+        let url = format!("http://{}/", listener.local_addr().expect("an address"));
+        let server = std::thread::spawn(move || {
+            let (mut stream, _) = listener.accept().expect("a request");
+            assert!(stream.read(&mut [0; 1024]).expect("its head") > 0);
+            stream.write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 9\r\n\r\n{").expect("a reply");
+            stream
+        });
+
+        #[allow(deprecated, reason = "as in `Client::new`")]
+        let _ = tokio_rustls::rustls::crypto::ring::default_provider().install_default();
+        let client = reqwest::blocking::Client::builder().no_proxy().build().expect("a client");
+        let response = client.get(url).timeout(Duration::from_secs(2)).send();
+        let _open = server.join().expect("it has replied");
+
+        assert_eq!(read(response.expect("the head")), Err(too_slow()));
+    }
+}

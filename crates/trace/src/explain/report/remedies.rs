@@ -240,6 +240,10 @@ impl Fault {
             Cause::WorkSilent => {
                 "look in the work's log for errors that it caught, and set a timeout."
             }
+            Cause::FailedDisk => {
+                "find out what caused the disk's error, such as a full disk, a lost mount or a \
+                 cleanup job."
+            }
             Cause::WorkFailed => "if the failures return, repair what the error names.",
             Cause::JobUndeclared => "declare all jobs in one list, in every process.",
             Cause::JobPaused => "avoid pausing job requests: no member admits requests meanwhile.",

@@ -234,3 +234,30 @@ fn the_wrong_clock_is_that_which_differs_from_all_others() {
 
     assert!(all.len() == 1 && all[0].starts_with("On n1: repair time"), "{all:?}");
 }
+
+#[test]
+fn a_member_whose_certificate_has_expired_is_renewed_and_not_restarted() {
+    let mut survey = survey(|_| {});
+    let group = survey.groups.get_mut("demo/main").expect("the group");
+    let (node, _) = group.statuses.pop_last().expect("n3");
+    let error = CallError::Tls("its certificate has expired".to_owned());
+    group.unreachable.insert(node, ("127.0.0.1:7303".to_owned(), error));
+
+    let text = printed(&survey);
+    assert!(text.contains("Do: Renew or replace") && text.contains("restart none"), "{text}");
+}
+
+#[test]
+fn after_every_member_was_renamed_none_is_told_to_start_again() {
+    let all = remedies(|status| {
+        (status["role"], status["leader"]) = ("follower".into(), Value::Null);
+        status["term"] = 0.into();
+        for member in status["members"].as_array_mut().expect("members") {
+            member["disk"] = "amnesiac".into();
+        }
+        let own = if status["node"] == "n1" { "waits_for_members" } else { "cluster_exists" };
+        status["conditions"] = json!([condition(own)]);
+    });
+
+    assert!(all.len() == 1 && all[0].starts_with("Stop n1, n2 and n3: a plain restart"), "{all:?}");
+}

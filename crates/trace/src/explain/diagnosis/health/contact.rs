@@ -137,7 +137,10 @@ impl<'h> Contact<'h> {
 
         let has_exited =
             self.history.members.processes(node).last().is_some_and(|it| it.has_exited());
-        match self.recent.iter().rev().find_map(|event| miss_of(event, node)) {
+
+        // A failed call says only `unreachable` where a sign of life has the exact cause.
+        let mut misses = self.recent.iter().rev().filter_map(|event| miss_of(event, node));
+        match misses.find(|cause| *cause != Problem::Unreachable) {
             Some(AnsweredByAnother | MalformedReply | OtherCluster)
                 if !self.has_recent_records(node) =>
             {
