@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use hustings::internal::conditions::Area;
+use hustings::internal::conditions::{Area, Subject};
 use hustings::observer::ConditionKind::{
     JobFailing, JobGaveUp, JobMissed, JobRetrying, WorkFailing,
 };
@@ -36,13 +36,19 @@ fn is_of_failures(problem: &Problem) -> bool {
     matches!(problem.condition(), Some(WorkFailing | JobFailing | JobRetrying))
 }
 
+/// Every member reads these from the job table, wherever the job ran.
+fn is_of_job_table(problem: &Problem) -> bool {
+    problem.area() == Area::Jobs && problem.condition().map(Subject::of) == Some(Subject::Group)
+}
+
 fn is_of_losses(problem: &Problem) -> bool {
     matches!(problem.condition(), Some(JobGaveUp | JobMissed))
 }
 
 /// Returns a heading, each distinct message, and the remedy.
 pub(crate) fn describe(group: &Group, health: &Health, entry: &Entry<'_>) -> String {
-    let members = BTreeSet::from_iter(entry.problems.iter().filter_map(|it| it.node.as_deref()));
+    let of_members = entry.problems.iter().filter(|problem| !is_of_job_table(problem));
+    let members = BTreeSet::from_iter(of_members.filter_map(|it| it.node.as_deref()));
     let mut text = heading(entry, &members, group.is_single());
 
     let messages = messages(group, health, entry, members.len());
@@ -103,7 +109,8 @@ fn messages(group: &Group, health: &Health, entry: &Entry<'_>, members: usize) -
         let names_itself = own.iter().any(|it| {
             it.kind == ProblemKind::Unreachable && it.node.as_deref() == nodes.first().copied()
         });
-        lines.push(match nodes.is_empty() || nodes.len() == members || names_itself {
+        let is_of_all = nodes.is_empty() || members == 0 || nodes.len() == members;
+        lines.push(match is_of_all || names_itself {
             true => message,
             false => format!("{}: {message}", listed(&nodes)),
         });
