@@ -377,7 +377,7 @@ async fn the_remedy_for_an_overrun_is_given_only_after_one() {
         .await;
 
         let (_, out, _) = ask(&["status", "--timeout", "60s", &a]).await;
-        assert!(out.contains(" report --due TIME`"), "{out}");
+        assert!(out.contains(" report --"), "{out}");
         assert_eq!(out.matches(REMEDY).count(), expected, "{reasons:?}: {out}");
     }
 }

@@ -13,8 +13,8 @@ pub(crate) const AWAIT_RECOVERY: &str = "wait: each job that failed has succeede
 /// Continues the remedy for failures that still go on.
 pub(crate) const ROLL_BACK: &str = " If the failures began with a deploy, roll it back.";
 /// Continues [`find_block`] while the block lasts.
-pub(crate) const END_BLOCK: &str = " If a call may take this long, wait. Otherwise restart that \
-    application, which cuts off its runs.";
+pub(crate) const END_BLOCK: &str = " Meanwhile wait: a restart would cut off every run, and the \
+    member hands over by itself once their time is up.";
 
 /// Returns the remedy for work whose process has ended on these `members`.
 pub(crate) fn find_killer(members: &BTreeSet<&str>) -> Advice {

@@ -20,6 +20,14 @@ pub(super) fn rows(review: &Review) -> usize {
     wrapped(&review.brief(), 80).lines().map(rows_of).sum::<usize>() + usize::from(has_trace)
 }
 
+/// Returns the rows of the verdict, the cause and the remedies.
+fn essential_rows(review: &Review) -> usize {
+    let brief = review.brief();
+    let (verdict, rest) = (brief.lines().take(2), brief.lines().skip(2));
+    let essential = rest.filter(|line| line.starts_with("Cause: ") || is_remedy(line));
+    verdict.chain(essential).map(|line| wrapped(line, 80).lines().count()).sum()
+}
+
 /// Returns what either text lacks, followed by that text.
 pub(super) fn omissions(review: &Review) -> Vec<String> {
     let json = review.to_json();
@@ -129,9 +137,10 @@ impl Report<'_> {
     }
 
     fn links(&self) -> Vec<String> {
-        // That message has the cause for each peer.
-        let quoted = "so no leader can be elected: ";
-        if !self.is_full && self.lines.iter().any(|line| line.contains(quoted)) {
+        // These messages have the cause for each peer.
+        let quoted = ["can be elected: ", "can keep its lease: ", "needs every one of them: "];
+        if !self.is_full && self.lines.iter().any(|line| quoted.iter().any(|it| line.contains(it)))
+        {
             return Vec::new();
         }
 
@@ -294,6 +303,7 @@ fn no_recorded_incident_omits_a_fact_and_eight_in_nine_of_three_members_fit_a_sc
             for history in histories.finish().iter().filter(|it| it.replaced_at().is_none()) {
                 let review = review(history, Wanted::Newest).expect("a review");
                 omitted.extend(omissions(&review).iter().map(|it| format!("{file}: {it}")));
+                assert!(essential_rows(&review) <= ROWS_MAX, "{file}: {}", review.brief());
                 if review.brief().contains("\nVoters: 3,") {
                     heights.push((rows(&review), file.clone()));
                 }

@@ -126,7 +126,11 @@ async fn both_routes_agree_on_each_other_condition_and_its_remedy_loses_no_run()
         assert_eq!(answers.codes(), [kind.code()]);
         assert_eq!(read(&answers), read(&journals));
         assert_eq!(read(&answers).remedies.len(), 1, "{kind:?}");
-        remedies.extend(read(&answers).remedies);
+
+        // No such node runs here. The scene of the removed member pastes the same command.
+        if kind != ConditionKind::UnknownNode {
+            remedies.extend(read(&answers).remedies);
+        }
     }
 
     assert!(stage.is_nightly_running());

@@ -49,23 +49,26 @@ pub(super) async fn run(
                 json!(Vec::from_iter(orders.clone().filter(|it| it.job == job.name)));
             writeln!(out, "{object}")?;
         }
-    } else if jobs.is_empty() {
+        return Ok(Verdict::Success);
+    }
+
+    let health = Health::of(&group);
+    let problems = problems_of_jobs(&group, &health, name);
+    if jobs.is_empty() {
         writeln!(out, "group {} has no jobs", status.group)?;
     } else {
-        let health = Health::of(&group);
         let losses = jobs.iter().flat_map(|job| job.lost.iter().map(|loss| loss_row(job, loss)));
         section("Jobs", JOBS, jobs.iter().map(|job| job_row(job, &health)), out)?;
         section("\nLost runs (up to ten rows for each job)", LOSSES, losses, out)?;
 
         // Finished orders would push the jobs and their problem off the screen.
-        let problems = problems_of_jobs(&group, &health, name);
         let shows_finished = problems.is_empty() || name.is_some();
         let orders = orders.filter(|order| shows_finished || is_open(order));
         section("\nOrders", ORDERS, orders.map(order_row), out)?;
+    }
 
-        if !problems.is_empty() {
-            writeln!(out, "\n{}", fitted(&problems.join("\n")))?;
-        }
+    if !problems.is_empty() {
+        writeln!(out, "\n{}", fitted(&problems.join("\n")))?;
     }
     Ok(Verdict::Success)
 }

@@ -5,7 +5,8 @@ use std::collections::BTreeSet;
 
 use hustings::internal::conditions::Area;
 use hustings::internal::conditions::ConditionKind::{
-    self, JobFailing, JobGaveUp, JobMissed, OtherCluster, TooFar, WorkFailing, WrongAddress,
+    self, ClusterExists, JobFailing, JobGaveUp, JobMissed, OtherCluster, TooFar, WorkFailing,
+    WrongAddress,
 };
 
 use hustings::internal::codes::ConditionCause;
@@ -84,7 +85,8 @@ impl Review {
             ) => true,
             (_, ShortTimeouts) => roots.any(|it| it.condition() == Some(TooFar)),
             (Remedy::General, Misconfigured) => {
-                roots.any(|it| matches!(it.condition(), Some(OtherCluster | WrongAddress)))
+                let mut kinds = self.state.judgement.problems.iter().map(|it| it.condition());
+                kinds.any(|it| matches!(it, Some(ClusterExists | OtherCluster | WrongAddress)))
             }
             (
                 _,
@@ -133,11 +135,13 @@ impl Review {
         Line::new(text + ".").with_remedy(state.advice())
     }
 
-    /// Whether the message of `no_quorum` is quoted, which has the cause for each peer.
+    /// Whether a message is quoted that has the cause for each peer.
     fn explains_broken_links(&self) -> bool {
+        use ConditionKind::{NoQuorum, WaitsForMembers};
+
         let mut roots = self.state.judgement.problems.iter().filter(|it| !it.is_consequence);
         self.state.leader.is_none()
-            && roots.any(|it| it.condition() == Some(ConditionKind::NoQuorum))
+            && roots.any(|it| matches!(it.condition(), Some(NoQuorum | TooFar | WaitsForMembers)))
     }
 
     fn lost_line(&self, form: Form) -> Option<Line> {

@@ -70,7 +70,8 @@ fn of_failures(state: &GroupState, kind: ConditionKind) -> Option<Advice> {
 }
 
 fn of_deaths(state: &GroupState, deaths: &[&Report]) -> Advice {
-    let members = BTreeSet::from_iter(state.reports_of(WorkFailing).map(|it| &*it.node));
+    let reports = state.reports_of(WorkFailing).chain(state.reports_of(CommandFailing));
+    let members = BTreeSet::from_iter(reports.map(|it| &*it.node));
     let advice = advice::find_killer(&members) + advice::ROLL_BACK;
 
     let mut suspects = always_in_progress(deaths);

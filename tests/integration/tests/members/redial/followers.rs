@@ -93,7 +93,7 @@ async fn why_names_both_followers_during_the_break_and_after_it() {
 
     let link = format!("is broken (m{one} to m{other}: ");
     assert!(
-        during.contains("followers_disconnected (ticket)") && during.contains(", spare 0"),
+        during.contains("followers_disconnected (ticket)") && during.contains(", spare 1"),
         "{during}"
     );
     assert!(during.contains(&link) && after.contains(&link), "{during}\n{after}");

@@ -124,7 +124,7 @@ pub(super) const SCENES: &[Scene] = &[
     Scene {
         name: "a removed member is started again",
         fault: step!(restart_removed),
-        raises: &[NotAMember, UnknownNode],
+        raises: &[NotAMember],
         commands: &["add-member"],
         ..USUAL
     },

@@ -141,6 +141,16 @@ fn a_blocked_client_does_not_blame_the_job_that_timed_out() {
 }
 
 #[test]
+fn a_blocked_client_is_not_restarted_beside_its_runs() {
+    let all = remedies(|status| {
+        status["conditions"] = json!([condition("work_stalled")]);
+        status["conditions"][0]["cause"] = "blocked".into();
+    });
+
+    assert!(all.len() == 1 && all[0].contains("Meanwhile wait: a restart would"), "{all:?}");
+}
+
+#[test]
 fn new_nodes_beside_a_cluster_are_not_told_to_found_another() {
     let mut survey =
         survey(|status| (status["role"], status["leader"]) = ("follower".into(), Value::Null));

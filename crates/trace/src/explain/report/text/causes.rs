@@ -108,9 +108,9 @@ impl Review {
         if fault.is_routine() {
             return false;
         }
-        // While a problem holds, the lessons of side faults can wait for `hustings explain`.
+        // The lesson of a side fault can wait for `hustings explain`, if there is more to do.
         let is_lesson = rank == Rank::Also && fault.is_past;
-        if is_lesson && form == Form::Short && self.is_newest && self.has_present_remedy() {
+        if is_lesson && form == Form::Short && self.has_main_remedy() {
             return false;
         }
         // The lines on the present state have the remedy for a fault that still holds.
@@ -123,6 +123,14 @@ impl Review {
         }
         // The short report has no line for an unknown cause, and so none for how to find it.
         form == Form::Full || fault.cause.is_finding() || !fault.is_doubtful()
+    }
+
+    /// Whether a present problem or the cause has a remedy. A lost quorum is only the sum of the
+    /// side faults.
+    fn has_main_remedy(&self) -> bool {
+        let cause = self.verdict.all().next().map(|fault| fault.cause);
+        (self.is_newest && self.has_present_remedy())
+            || cause.is_some_and(|it| it.is_finding() && it != Cause::NoQuorum)
     }
 
     /// Gives the length of a stall that cost a lease. `others` are the listed faults.
