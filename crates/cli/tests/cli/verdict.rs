@@ -327,7 +327,8 @@ async fn a_terminal_gets_the_words_of_a_pipe_and_the_verdict_again_if_it_is_too_
         let output = script.args(["-qec", &line, "/dev/null"]).output().await.unwrap();
 
         let screen = String::from_utf8(output.stdout).unwrap();
-        let expected = piped.split_whitespace().chain(repeated.split_whitespace());
+        let (tables, entry) = piped.split_at(piped.find("urgent (page").expect("its entry"));
+        let expected = [tables, repeated, entry].into_iter().flat_map(str::split_whitespace);
         assert!(screen.split_whitespace().eq(expected), "{screen}");
         assert!(screen.lines().all(|row| row.len() <= 80), "{screen}");
     }

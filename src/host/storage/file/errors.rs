@@ -35,8 +35,8 @@ pub(super) fn io_error(action: &'static str, path: &Path, source: io::Error) -> 
     }
     let advice = match (source.kind(), action) {
         (ErrorKind::PermissionDenied, _) => {
-            "use the account that owns it, or give it to this one with `chown -R`. To only read it, \
-             join its group, which `ls -ld` shows"
+            "use the account that owns it, or to only read it, join its group, which `ls -ld` shows. \
+             The account that runs this node must be able to write it"
         }
         (ErrorKind::StorageFull | ErrorKind::QuotaExceeded, _) => "free some space on that disk",
         (ErrorKind::ReadOnlyFilesystem, _) => {
