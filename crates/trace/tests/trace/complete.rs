@@ -138,9 +138,9 @@ impl Report<'_> {
 
     fn links(&self) -> Vec<String> {
         // These messages have the cause for each peer.
-        let quoted = ["can be elected: ", "can keep its lease: ", "needs every one of them: "];
-        if !self.is_full && self.lines.iter().any(|line| quoted.iter().any(|it| line.contains(it)))
-        {
+        let quoted = ["can be elected: ", "the timing permits", "needs every one of them: "];
+        let mut entries = self.lines.iter().filter(|line| line.contains(" (page) on "));
+        if !self.is_full && entries.any(|line| quoted.iter().any(|it| line.contains(it))) {
             return Vec::new();
         }
 
