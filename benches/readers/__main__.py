@@ -45,7 +45,7 @@ SHAPES = {
     "jobs": Shape(journals.jobs, 100, OF_JOBS),
     "foreign-spans": Shape(spans.foreign_spans, 200_000, ("why", "state", "stats", "render")),
     "nested-agents": Shape(spans.nested_agents, 4000, ("request", "costs", "graph", "render")),
-    "lost-steps": Shape(spans.lost_steps, 1500, OF_AGENTS),
+    "lost-steps": Shape(spans.lost_steps, 1500, ("request", "costs", "graph")),
     "agent-tasks": Shape(spans.agent_tasks, 20, ("why", *OF_AGENTS)),
 }
 
