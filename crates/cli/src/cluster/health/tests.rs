@@ -1,7 +1,7 @@
-//! Stages every condition in virtual time, beside a long run that may start only once.
+//! Stages conditions in virtual time, beside a long run that may start only once.
 //!
-//! A condition that needs real certificates, clocks or packets is added to the answer and to the
-//! journal of a healthy member instead. The suite `processes` raises those.
+//! A condition without a scene, such as one that needs real certificates or clocks, is added to the
+//! answer and to the journal of a healthy member instead.
 
 mod operator;
 mod scenes;
