@@ -43,7 +43,7 @@ pub enum Case<'a> {
     Standby(Option<&'a str>),
     /// The jobs have failed only on the leader, and another member could run them.
     FailsOnlyOnLeader,
-    /// This part of the work stands still.
+    /// This part of the work makes no progress.
     Restart(Restart),
     /// The job's last attempt has failed.
     Failed,

@@ -1,4 +1,4 @@
-//! The remedies for work that is absent, dies or stands still.
+//! The remedies for work that is absent, dies or makes no progress.
 
 use std::collections::BTreeSet;
 

@@ -97,7 +97,7 @@ fn roots_without_leader(state: &GroupState, problem: &Problem) -> &'static [Root
 
 /// Members with expired certificates run, and must not be restarted.
 const EXPIRY: Root = Caused(CertificateExpiring, ConditionCause::Expired);
-/// While the client is blocked, every job stands still.
+/// While the client is blocked, no job makes progress.
 const BLOCK: Root = Caused(WorkStalled, ConditionCause::Blocked);
 
 fn roots_at_any_time(state: &GroupState, problem: &Problem) -> &'static [Root] {

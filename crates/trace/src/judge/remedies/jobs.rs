@@ -1,4 +1,4 @@
-//! Chooses the remedies for work and jobs that fail, stand still or have lost runs.
+//! Chooses the remedies for work and jobs that fail, make no progress or have lost runs.
 
 use std::collections::BTreeSet;
 
