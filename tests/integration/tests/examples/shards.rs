@@ -1,5 +1,7 @@
-//! Runs the manual's program for shards as three replicas.
+//! Runs the example `shards` as three replicas.
 
+// It runs as a child of this binary, because cargo builds no examples for a filtered test run.
+#[path = "../../../../examples/shards.rs"]
 mod program;
 
 use std::collections::BTreeSet;
@@ -11,13 +13,6 @@ use crate::support::process;
 use crate::support::waiting::wait_for;
 
 const NAMES: [&str; 3] = ["n0", "n1", "n2"];
-
-#[test]
-fn the_manual_shows_the_tested_program() {
-    let (_, code) = include_str!("shards/program.rs").split_once("\n\n").expect("a header");
-    let block = format!("```rust,no_run\n{}```", code.replace("pub(crate) ", ""));
-    assert!(include_str!("../../../../docs/embedding.md").contains(&block));
-}
 
 #[test]
 fn the_shards_are_handed_over_at_sigterm() {
