@@ -72,9 +72,25 @@ export async function enter(
  * It commits when `body` resolves, and rolls back when it rejects. If the client is already in a
  * transaction, it joins that, and the fence holds until you commit.
  *
+ * - A read through the pool takes two more round trips, and does not see the writes of `body`. It
+ *   needs a free connection, so if concurrent calls can fill the pool, read through the client. For
+ *   a write that must not roll back, such as a log entry, use a second pool.
+ * - `client.release` does nothing. The fence releases the client after the commit.
+ * - A query that is left for later, as with `forEach(async …)`, rejects. If it comes before the
+ *   commit, the whole transaction fails too. So does an ORM's query that `body` returns inside an
+ *   array or object without awaiting it.
+ * - An unknown option rejects with a `TypeError`.
+ *
+ * You may pass a `Proxy` or another wrapper that has `query`, `on` and `off`. With `totalCount`, it
+ * counts as a pool. With `processID`, `connectionParameters` or `getTransactionStatus`, or with
+ * `release` but no `connect`, it counts as one connection. Anything else rejects with a
+ * `TypeError`. If the fence cannot find the pool behind a wrapper, it cannot make that read-only,
+ * and logs a warning.
+ *
  * Inside a block, pass its client to share its rollback, or name another resource to commit alone.
  * If that resource's call gets no connection from the pool, both fail at the block's idle limit.
- * Concurrent calls on one client take turns.
+ * Concurrent calls on one client take turns. A call after the block has ended, as in a `finally`,
+ * commits alone.
  *
  * A call on a pool always has its own transaction. With the resource of a block around it, it starts
  * after that block. If the block awaits it, both fail.

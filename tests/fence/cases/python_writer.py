@@ -48,7 +48,7 @@ async def run_step(db, step):
 async def follow_recipe(db, request):
     """Runs the manual's statements, and retries after a timeout as the manual says."""
     manual = (Path(__file__).parents[3] / "docs/fences.md").read_text()
-    tables, transaction = re.findall(r"```sql\n(.*?)```", manual, re.DOTALL)
+    tables, transaction, *_ = re.findall(r"```sql\n(.*?)```", manual, re.DOTALL)
     _, limits, lock, bind, enter, *_ = re.sub(r"--.*", "", transaction).split(";")
     resource, key, token = request["resource"], group_key("planner", "main"), int(TOKEN)
     parameters = {lock: (resource, key, token), bind: (resource, key), enter: (resource, token)}

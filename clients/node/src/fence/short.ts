@@ -1,5 +1,5 @@
-// The statements of the short path, for a write whose token is stored already. docs/internals/fence.md
-// explains it.
+// The statements of the short path, for a write whose token is stored already.
+// src/member/elector/fence/postgres/short.rs explains it.
 
 import type { Identity } from "./identity.js";
 

@@ -28,7 +28,8 @@ With Django:
 
 - The block is an `atomic` block. `set_rollback(True)` undoes its writes without an error.
 - An `on_commit` callback runs after the fence has ended. Its writes are refused once the lease has
-  ended. Give it a block of its own if a pause just after that check must be harmless too.
+  ended. Give it a block of its own if a pause just after that check must be harmless too. A
+  `SELECT` counts as a read there.
 - Both calls work in a `TestCase`.
 """
 

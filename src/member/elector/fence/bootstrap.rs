@@ -1,4 +1,15 @@
 //! Tells apart two clusters that have the same name and the same token.
+//!
+//! The fence stores which cluster has used the newest token, and refuses that token from any other
+//! cluster of the same name. It accepts a higher token from either.
+//!
+//! The row `hustings.bootstrap/RESOURCE` of `raft_fence_group` holds this. Its `group_key` is a
+//! *stamp*: the upper 32 bits are the token modulo 2^31 - 1, and the lower 32 bits are those of the
+//! hash of the cluster's bootstrap. A writer that has no hash leaves the row alone. A stamp
+//! therefore counts only while its upper half matches the token in `raft_fence`.
+//!
+//! Two clusters cannot be told apart if one is volatile, runs on a copy of the other's data
+//! directories, or writes through the SQL recipe.
 
 use crate::member::elector::Leadership;
 use crate::raft::types::DiskId;

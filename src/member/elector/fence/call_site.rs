@@ -1,4 +1,8 @@
 //! Warns once for each place in the application that calls the fence.
+//!
+//! Python and Node warn of row locks once for each job and resource, with the stack. With the
+//! asyncio classes of SQLAlchemy, that has only the frames of their greenlet. In Node, it goes as
+//! far as `Error.stackTraceLimit` allows.
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;

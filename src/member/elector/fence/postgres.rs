@@ -1,4 +1,97 @@
-//! The fence in PostgreSQL. `docs/internals/fence.md` explains its locks and limits.
+//! The fence in PostgreSQL, as Rust, Python and Node take it. A *block* is the caller's code in a
+//! fenced transaction, and *the recipe* is the plain SQL of `docs/fences.md`.
+//!
+//! - **The long path** is the one `DO` statement of `open.sql`. It sets the limits, creates the
+//!   tables, takes the locks, ends a former leader's sessions, and stores or refuses the token. The
+//!   server compiles it anew for each call. An attempt's first transaction on a resource takes it.
+//! - **The short path**, in `short.rs`, is one plain statement for a token that is stored already.
+//!   It refuses nothing: if a check fails, the long path follows, and decides.
+//!
+//! No statement has parameters, so the resource's name is sent in hexadecimal.
+//!
+//! # Locks
+//!
+//! `key` is a hash of the resource, the group and the table. All locks end with the transaction. A
+//! *marker* is a lock that shows a session's token in `pg_locks`.
+//!
+//! | lock | the recipe | exclusive, long | exclusive, short | shared |
+//! |---|---|---|---|---|
+//! | advisory `~key # token`, the *turn* and a marker | | shared | exclusive | shared |
+//! | advisory `~key` | | exclusive | | shared |
+//! | advisory `key` | exclusive | exclusive | exclusive | shared, late |
+//! | advisory `key # token`, a marker | exclusive | exclusive | exclusive | |
+//! | the row in `raft_fence` | for update | for update | for update | for share, late |
+//!
+//! - **The row keeps out a former leader.** At its commit, a transaction holds the row with its own
+//!   token. Locking the row fails on a snapshot that misses a newer token.
+//! - **The turn and `~key` keep out an attempt that has ended,** which has the same token as its
+//!   retry. A writer checks its lease after it has its locks. The retry takes the long path once,
+//!   which conflicts with every other form, so each earlier writer has either finished or will fail
+//!   the check.
+//! - **A successor ends a frozen session** only if `pg_locks` shows it with a lock, and with that
+//!   lock's marker for a lower token. The successor leaves the queue to look for such sessions, so
+//!   a stream of short transactions could overtake it for ever. After a bounded wait, it therefore
+//!   ends those too.
+//!
+//! An attempt's first transaction on a resource is always exclusive, and a shared transaction
+//! cannot become exclusive.
+//!
+//! The drivers of Python and Node can freeze in the middle of an exchange, where no timeout
+//! applies. So these clients take the *late* locks only at the end of the block. Rust has no call
+//! at that point, and takes them at once. Except in a `COPY`, its drivers send whole exchanges, so
+//! the idle limit ends their sessions.
+//!
+//! # A successor that uses the recipe
+//!
+//! The recipe knows only `key` and its marker, and fails if two sessions have that marker. Shared
+//! writers therefore leave the marker out, and such a successor cannot end their sessions. A shared
+//! writer that freezes in an exchange while it has the late locks holds it up until the connection
+//! closes.
+//!
+//! Such a successor ends only one session at each try, so waiting writers could keep overtaking it.
+//! A writer that has waited for over 1 s therefore leaves the short path, and sleeps for 0.2 s if
+//! the recipe's lock statement is running.
+//!
+//! # Time limits
+//!
+//! The fence's limits replace the session's own until the commit. By default, a statement gets
+//! `tolerate_pauses` plus 2 s, and the idle time is 1 s less. For this, `tolerate_pauses` counts in
+//! whole seconds, and as at least 2 s.
+//!
+//! | a successor ends | by default | with `wait_max` |
+//! |---|---|---|
+//! | a former leader's transaction at the age of | 1 s | half of `wait_max` |
+//! | all of that leader's transactions after a wait of | 2 s | `wait_max` |
+//!
+//! # Isolation above `READ COMMITTED`
+//!
+//! In Python and Node, an exclusive block that begins its own transaction rewrites a row of
+//! `raft_fence_group`. It therefore gets SQLSTATE 40001 if its snapshot misses the block that it
+//! has waited for. The client retries that while it takes the fence, but never repeats the caller's
+//! statements. In an open transaction, a former leader may get 40001 in place of the refusal.
+//!
+//! # Missing tables
+//!
+//! `prepare.sql` returns whether the tables exist, and which database this is. The client compares
+//! that with the databases that its attempt has entered, and tells `open.sql` whether it may create
+//! the tables. If `raft_fence` has another id than when the attempt entered, the table was
+//! replaced, and `open.sql` also requires a row for the resource.
+//!
+//! If the search path has no tables, the transaction *falls back* to those that the attempt has
+//! entered. The client passes the id of that `raft_fence`, and `open.sql` switches to its schema,
+//! and restores the path at its end. An id that no longer exists is refused. There is no fallback
+//! if the path's first schema is one that the attempt has entered, because the tables then look
+//! dropped.
+//!
+//! Where Python and Node open a transaction with one query, they first try without looking for the
+//! tables. The server logs each failure of that try. So after one fallback, the attempt's later
+//! transactions look for the tables first, which takes up to three more round trips.
+//!
+//! Rust does not see its caller's commit. It therefore remembers the transaction that created the
+//! tables, and asks for that transaction's outcome if they are missing later.
+//!
+//! An attempt identifies a database by its name and its server. A standby that was promoted
+//! meanwhile counts as another server, so the attempt creates missing tables there, with a warning.
 
 mod short;
 

@@ -79,7 +79,7 @@ impl Fence {
     /// in PostgreSQL begin with [`postgres_limits_sql`](Fence::postgres_limits_sql) and
     /// [`postgres_lock_sql`](Fence::postgres_lock_sql), or a frozen leader blocks its successor
     /// indefinitely. The manual has [the whole recipe](crate::guide::fences#fence-a-postgresql-write),
-    /// and says how to [reset a wrong fence](crate::guide::guarantees#reset-a-wrong-fence).
+    /// and says how to [reset a wrong fence](crate::guide::fences#reset-a-fence).
     pub const ENTER_SQL: &str = concat!(
         "INSERT INTO raft_fence (resource, newest) SELECT resource, fence \
          FROM (SELECT CAST($1 AS TEXT) AS resource, CAST($2 AS BIGINT) AS fence) AS given WHERE ",

@@ -56,7 +56,7 @@ def group_key(cluster: str, group: str) -> int:
 
 
 def stamp(token: int, bootstrap: str | None) -> int | None:
-    """Packs a token and its cluster into one number, as docs/internals/fence.md specifies."""
+    """Packs a token and its cluster into one number, as the library's fence/bootstrap.rs does."""
     if not bootstrap:
         return None
     if not re.fullmatch("[0-9a-f]{16}", bootstrap):

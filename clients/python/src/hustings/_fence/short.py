@@ -1,4 +1,7 @@
-"""The short path, for a write whose token is stored already. docs/internals/fence.md explains it."""
+"""The short path, for a write whose token is stored already.
+
+src/member/elector/fence/postgres/short.rs explains it.
+"""
 
 import dataclasses
 import functools

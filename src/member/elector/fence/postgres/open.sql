@@ -1,4 +1,4 @@
--- The long path: locks a resource and checks the token, or raises. docs/internals/fence.md explains the locks.
+-- The long path: locks a resource and checks the token, or raises. postgres.rs explains the locks.
 DO $$ DECLARE
   fenced text := convert_from(decode('{resource_hex}', 'hex'), 'UTF8');
   groups bigint[] := ARRAY[{group_keys}]::bigint[];

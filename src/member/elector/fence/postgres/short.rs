@@ -1,4 +1,40 @@
-//! The short path, for a write whose token is stored already. `docs/internals/fence.md` explains it.
+//! The short path, for a write whose token is stored already. `postgres.rs` explains the locks.
+//!
+//! The long path returns the table's id and the key of the locks, and the attempt remembers both
+//! for the resource. Python does so only after a commit of its own, such as that of `enter`. The
+//! short statement has them as constants. It takes the locks, and checks the token, the group key
+//! and the stamp.
+//!
+//! It waits for its *turn*, a lock that only writers of its own token hold, so it needs no search
+//! for former leaders. If the turn is free and another session has one of the other locks, it gives
+//! up at once. After a wait for the turn, it waits for those locks too. Its wait ends at the
+//! statement's limit, with an error in the server's log. The long path then waits for the rest of
+//! the time, and names the blocking session.
+//!
+//! # Round trips
+//!
+//! - A new transaction in Node, psycopg or asyncpg takes no more than an unfenced one. One query
+//!   has `BEGIN`, the limits, the statement and the *mark*, a savepoint that shows later whether
+//!   the caller's code has ended the transaction.
+//! - psycopg2, and SQLAlchemy on asyncpg, send their own `BEGIN` first, which makes one more.
+//! - The caller's transaction in Python or Node takes 4 to 6 more: `ready.sql`, the statement, the
+//!   mark and its check.
+//! - Rust takes two more: `ready.sql` and the statement. They also prove that a transaction is
+//!   open.
+//!
+//! An error would cost the caller's transaction. So `ready.sql` first checks that the tables are on
+//! the search path, and whether the writer has its turn. Without the turn, Python and Node take the
+//! long path, and Rust waits inside a savepoint.
+//!
+//! A shared block declares a cursor, which takes its late locks when the block ends. Python needs
+//! one more round trip for that. A shared block that joins an explicit transaction takes the long
+//! path.
+//!
+//! Checking the mark must not take a round trip, because the next writer waits for it. Node and
+//! plain asyncpg therefore send the check with the `COMMIT`. The other Python libraries send their
+//! own `COMMIT`. There the fence sets `default_transaction_read_only` for the transaction, which
+//! has no effect on it. The server reports to the client when that setting reverts. If the client
+//! has seen no report, as before PostgreSQL 14, it checks the savepoint.
 
 use std::fmt::Write;
 

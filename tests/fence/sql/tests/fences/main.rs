@@ -15,10 +15,7 @@ mod support {
 use hustings::config::FENCE_FLOOR_MAX;
 use hustings::elector::{FENCE_JUMP_MAX, FENCE_WAIT_MAX, Fence};
 
-const GUIDE: &str = concat!(
-    include_str!("../../../../../docs/fences.md"),
-    include_str!("../../../../../docs/guarantees.md")
-);
+const GUIDE: &str = include_str!("../../../../../docs/fences.md");
 
 const RESET_FENCE: &str = "UPDATE raft_fence SET newest = 7 WHERE resource = 'orders'";
 const RESET_GROUP: &str = "DELETE FROM raft_fence_group WHERE resource = 'orders'";
