@@ -74,6 +74,16 @@ const JOURNAL_WAIT_MAX: Duration = Duration::from_millis(500);
 /// its runs finish. If the runtime shuts down first, as when `main` returns, the runs are cancelled
 /// and the member hands over. That delays the runtime's shutdown by at most a second. To keep your
 /// runs whole, await [`Elector::stopped`] before `main` returns.
+///
+/// While the runtime shuts down, the work may be polled one last time, so that an idle loop can
+/// return. It then finds the tasks that it has spawned cancelled, so pass their `JoinError` on with
+/// `?` instead of unwrapping it. Code in `spawn_blocking` is not cancelled. After
+/// `std::process::exit` or `Runtime::shutdown_background`, the exit counts as a crash.
+///
+/// tokio cannot remove a signal handler, so from [`Service::start`] on, SIGTERM no longer ends the
+/// process. A loop that retries `start` must watch for SIGTERM itself. So must a loop that stops
+/// the service with [`Service::until`] and starts it again, because `run` returns `Ok` both after
+/// that stop and after a signal.
 #[must_use = "the member stops when this is dropped"]
 pub struct Service {
     member: Monitored,
@@ -186,6 +196,8 @@ impl Service {
     ///
     /// Runs `work` whenever this member leads. Returns once it was told to stop, the work has
     /// ended, and it has handed over. [`Leadership`] shows how work learns that it must stop.
+    /// When the lease is ending, the work is dropped within 50 ms of that request. Its future may
+    /// take as much memory as that of any tokio task.
     ///
     /// The member keeps voting, however the work ends by itself:
     ///

@@ -3,6 +3,10 @@
 //!
 //! It runs real electors, which can be killed, paused and partitioned. The
 //! [guide](crate::guide::getting_started#test-a-failover) has an example.
+//!
+//! To start electors yourself instead, give each builder `members`, `volatile` and a transport from
+//! one `MemoryNetwork`. Those electors use the real clock, so they do not work with
+//! `tokio::time::pause`.
 
 mod disk;
 mod process;
@@ -123,6 +127,16 @@ impl TestClusterBuilder {
     ///
     /// Each start of a member calls `jobs` with its name and its new elector. So each process can
     /// have state of its own, such as a [`Requests`](crate::jobs::Requests).
+    /// `admit` gives the same answer on every `Requests` of one elector, so the test can make its
+    /// own:
+    ///
+    /// ```ignore
+    /// let cluster = TestCluster::builder(3).start_jobs(|node, elector| {
+    ///     let database = database_of(node);
+    ///     [Requests::with_check(elector, move || database.clone().check()).job(), nightly()]
+    /// }).await?;
+    /// let admission = Requests::new(&cluster.elector("node-0")).admit();
+    /// ```
     ///
     /// # Errors
     /// Those of [`start`](Self::start).

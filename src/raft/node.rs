@@ -82,6 +82,24 @@ use succession::Wait;
 ///
 /// **Invariant:** no clock, no I/O, and no randomness except its own seeded generator. The same
 /// configuration, state, seed and inputs give the same outputs.
+///
+/// After each [`step`](Self::step), carry out the [`Output`]:
+///
+/// | output | what to do | the input that follows |
+/// |---|---|---|
+/// | `persist` | Write it durably, from scratch if `afresh`. | `Persisted`, `PersistFailed` |
+/// | `events` | Show them to your observers. | none |
+/// | `requests` | Send each to its recipient, as its input `Request`. | `Reply`, `CallFailed` |
+/// | `replies` | Return each to its caller. | none |
+/// | `dropped` | Fail each of these calls, which get no reply. | none |
+///
+/// Give the node `Input::WorkStarted` before you act as the leader, and `Input::WorkEnded` once you
+/// have stopped. Otherwise a handover, as after `Input::Shutdown`, does not wait for your step in
+/// progress, and the successor may act at once.
+///
+/// To trace elections, give each node a `telemetry::Spans`. Pass each event to `Spans::record`.
+/// Then send each request with the context from `Spans::request`, which the recipient puts in its
+/// input `Request`.
 #[derive(Debug)]
 pub struct Node {
     role: Role,

@@ -61,6 +61,31 @@ const SECOND_CHECK: &str = "this member has a second health check: call `Request
 /// open ones. Its `/leader` answers 200 exactly while it admits requests.
 ///
 /// The [guide](crate::guide::requests) has a whole service.
+///
+/// # Beside other jobs
+///
+/// - The `drain_limit` covers the jobs and the guards together. If a run or a step uses it up,
+///   requests are admitted until 250 ms before the limit.
+/// - While the check hangs on the leader alone, no scheduled run starts there. The successor makes
+///   those runs up.
+/// - If the check hangs, your continuous jobs probably hang on the same database. So they get only
+///   0.5 s to stop, unless they are in a step of a `Task`. The next leader repeats what they had
+///   not finished, as after a crash.
+/// - Failing jobs cause fewer handovers, because each delays the requests. With a check, the leader
+///   stays even if all its other jobs fail. Without one, it hands over only to a member whose work
+///   has not failed in the last ten minutes.
+/// - After `hustings job pause ADDRESS requests`, requests are refused until `resume`, and until
+///   the open ones have ended.
+///
+/// # Gaps
+///
+/// `hustings stats` and `hustings render` count the time in which no member admitted requests as
+/// time without work. Afterwards, `hustings status` shows the last gap with its cause. If that
+/// began under a leader that has crashed or restarted since, only `hustings why` knows its length.
+///
+/// A check *flaps* once its result has changed more than six times without a pause of 30 s. The
+/// member then records no further changes until the result has stayed the same for 30 s, and `why`
+/// counts that whole time toward the gap's upper bound.
 #[derive(Clone)]
 #[must_use]
 pub struct Requests {
@@ -113,6 +138,9 @@ impl Requests {
     /// gives its open requests 0.5 s. Scheduled runs in progress delay that, within the
     /// `drain_limit`. If the check recovers meanwhile, the leader stays.
     ///
+    /// A leader also hands over if its checks fail more than a third of the time. Each check
+    /// includes that of [`Requests::new`].
+    ///
     /// # Panics
     /// Outside a tokio runtime, on which the check runs.
     pub fn with_check<F, Fut>(elector: &Elector, check: F) -> Requests
@@ -136,6 +164,7 @@ impl Requests {
     ///
     /// A set-up hangs if it does not end, or call [`Leadership::alive`], within the
     /// [`timeout`](Job::timeout) of its job. The default is the member's `work_timeout`, or else 30 s.
+    /// Keep it below the time for which your handlers wait, or a hung set-up fails requests.
     pub fn with_set_up<F, Fut>(mut self, set_up: F) -> Requests
     where
         F: Fn(Leadership) -> Fut + Send + Sync + 'static,
