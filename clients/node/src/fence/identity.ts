@@ -59,7 +59,7 @@ export function groupKey(cluster: string, group: string): string {
   return String(key);
 }
 
-/** Packs a token and its cluster into one number, as the Rust library's fence/bootstrap.rs specifies. */
+/** Packs a token and its cluster into one number, as the library's fence/bootstrap.rs does. */
 function stamp(token: string, bootstrap: string | undefined): string | undefined {
   if (!bootstrap) return undefined;
   if (!/^[0-9a-f]{16}$/.test(bootstrap)) {
