@@ -20,7 +20,7 @@ from proxy import Network
 from stalls import measuring_stalls
 from store import Store
 
-# The times of docs/socket.md and docs/work.md at the default tolerance, in seconds.
+# The times of docs/internals/lease-protocol.md at the default tolerance, in seconds.
 AT_ONCE, LEASE, TOLERANCE, WORK_TIMEOUT = 0.0, 2.7, 2.0, 2.0
 # The time after which a member replaces a holder that it no longer hears from.
 SILENCE = WORK_TIMEOUT + TOLERANCE

@@ -1,9 +1,10 @@
-"""Runs the manual's recipes for a job's child process."""
+"""Runs examples/children, the modules that start a job's child process."""
 
 import contextlib
 import json
 import re
 import select
+import shutil
 import signal
 import sqlite3
 import sys
@@ -12,7 +13,7 @@ import pytest
 
 from harness import HERE, LONG_LEASE, PROGRAM, SHORT_LEASE, TIMEOUT, wait_until
 
-RECIPES = {"children.py": "../../docs/python.md", "children.mjs": "../node/README.md"}
+EXAMPLES = HERE.parents[1] / "examples/children"
 PYTHON = """
 import asyncio, json, sys, children, hustings
 run = children.run_child if sys.argv[1] == "python" else children.run_child_blocking
@@ -54,9 +55,8 @@ IDENTITY = ("HUSTINGS_FENCE", "HUSTINGS_CLUSTER", "RAFT_FENCE_GROUP", "RAFT_FENC
 
 @pytest.fixture(params=["node", "python", "blocking"])
 def start_holder(lab, request):
-    for name, page in RECIPES.items():
-        block = re.search(rf"```\w+\n(\S+ {name}\n.*?)```", (HERE / page).read_text(), re.DOTALL)
-        (lab.directory / name).write_text(block[1])
+    for name in ("children.py", "children.mjs"):
+        shutil.copy(EXAMPLES / name, lab.directory)
 
     is_node = request.param == "node"
     app = lab.directory / ("app.mjs" if is_node else "app.py")

@@ -53,7 +53,8 @@ export function describe(error: unknown): string {
 
 /**
  * Logs a failure's stack, code and causes. Its other properties stay out of the log: those of an HTTP
- * client's error hold the request's headers.
+ * client's error hold the request's headers. The exception is a nested `error.message`. Of a thrown
+ * object that is no `Error`, the log has the top level.
  */
 export function logFailure(subject: string, original: unknown): void {
   const error = maskedCopy(original);

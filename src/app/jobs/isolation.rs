@@ -1,6 +1,11 @@
 //! Keeps a job that kills its process from using up the attempts of the others. Nobody knows which
 //! job caused a crash, so every job that it interrupted is a *suspect*, and suspects take turns. The
 //! job that serves requests is none, because its wait would be an outage.
+//!
+//! Each interrupted run waits up to `TURN_MAX` for the run before it, and without a limit if either
+//! is on its last attempt. Continuous jobs normally restart at once. But if two crashes in a row
+//! have interrupted the same scheduled job, that job may be their cause. So if its retry starts
+//! first, continuous jobs wait up to `TURN_MAX` for its end.
 
 use std::time::Duration;
 

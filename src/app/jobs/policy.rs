@@ -2,6 +2,9 @@
 //!
 //! Limits on starts, planned stops and crashes always end a run. Within them, a run with
 //! `retry_for` gets `ATTEMPTS_DEFAULT` attempts at any time, and more while that time lasts.
+//!
+//! The first backoff is a twentieth of the period, and at least 100 ms. With `retry_for`, it is at
+//! most 10 s after a failure. A backoff continues across a change of leader.
 
 use std::time::Duration;
 

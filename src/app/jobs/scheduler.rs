@@ -1,5 +1,9 @@
 //! Drives the state machine under one leadership: commits its table, hands out attempts, and times
 //! them out. Rust tasks, a command and a socket's client all receive their attempts from here.
+//!
+//! If commits stall, the scheduler keeps trying to record an outcome while any run is in progress,
+//! and then for 8 s more at the default `tolerate_pauses`. After that, or if the leadership ends
+//! first, the next leader counts the attempt as crashed.
 
 mod handover;
 mod orders;

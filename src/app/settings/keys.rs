@@ -90,7 +90,7 @@ static KEYS: &[Key] = keys! {
     journal: "journal.jsonl", "DATA/hustings.journal in hustings run and Service, else none", "Append every event to this file as a JSON line";
     journal_bytes_max as BytesOrOff: "134217728", "16777216 for the default journal, else 134217728", "The size limit of all files of the journal together, or off for no journal";
     heartbeats_per_trace: "100", "100", "Trace one heartbeat round in this many";
-    restart in run by restart: "always", "not set", "The value always runs the command again after exit 0, with backoff. The value on-failure does not. If this is not set, a standby command runs again unless its work function has finished";
+    restart in run by restart: "always", "not set", "What to do when the command exits with 0: 'always' starts it again after a delay, and 'on-failure' does not. If this is not set, a standby command runs again unless its work function has finished";
     schedule in run by schedule_or_off: "@daily", "off", "Run the command at these times: cron such as '30 2 * * *' or '@daily Europe/Berlin', or a period such as 15m";
     attempts in run: "3", "not set", "The most attempts of a scheduled run; 1 means no retry. If this is not set, a run gives up after three failures or crashes, or after ten planned stops";
     retry_for in run: "2h", "none", "Keep retrying a scheduled run for this long after its first failure, but not past its next due time";
@@ -99,7 +99,7 @@ static KEYS: &[Key] = keys! {
     socket in run: "/run/planner/socket", "none", "Serve leadership on this Unix socket; without a command, as a sidecar";
     socket_mode in run as SocketMode: "660", "600", "The socket's permissions, such as 660 to admit its group";
     stop_signal by stop_signal: "INT", "TERM", "The signal that asks the command to stop";
-    stop_target by stop_target: "command", "group; with standby, without a server's workers", "The value group signals the command's whole process group. The value command signals only its main process";
+    stop_target by stop_target: "command", "group; with standby, without a server's workers", "Who gets the stop signal: 'group' is the command's whole process group, and 'command' is only its main process";
     kill_holder as Switch: "true", "true with standby, else false", "Kill a socket client and its descendants if its cancelled work goes on beyond its timeout, or for 5m without one. The kill can wait up to 5m more if no other application is up";
 };
 

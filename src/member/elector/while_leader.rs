@@ -62,15 +62,29 @@ impl Elector {
     /// leads is a [failure](crate::guide::work#failures): another member that is waiting to lead
     /// takes over. If the work returns after leadership was lost or given up, this call waits to
     /// lead again, unless the result is the error [`GiveUp`]. The node does not resign while
-    /// [another call works](crate::guide::work#failures-beside-a-second-task) under the same leadership.
+    /// [another call works](#failures-beside-a-second-task) under the same leadership.
     ///
     /// **After this has returned, the member is not willing to lead:** it votes, campaigns last,
-    /// and hands leadership to any member that is willing. Call this again, or shut down. Short
-    /// work that is run again and again [backs off](crate::guide::work#short-work-in-a-loop).
+    /// and hands leadership to any member that is willing. Call this again, or shut down. Each new
+    /// call costs an election, so loop inside the work, or use a scheduled job. If the work keeps
+    /// ending within a second, the member warns, and delays each start by up to 5 s.
     ///
     /// Shutting down, resigning and transferring all wait for the work, which runs only while this
     /// future is polled. So await [`Elector::shutdown`] concurrently (`join!`, or another task).
     /// [`Elector::while_leader_until`] does that for you, and also restarts work that has failed.
+    ///
+    /// # Failures beside a second task
+    /// A second task can work under the same leadership, through this call or `campaign`. An
+    /// example is a migration beside `Service::run`. While that task works, failed work is retried
+    /// on this member, and repeated failures raise `work_failing`. A handover would cut off the
+    /// second task, which may be just what the failing work needs.
+    ///
+    /// The exception is a `Service` whose work returns [`GiveUp`], because that work never starts
+    /// again in this process. The second task is asked to stop, and the member raises `work_absent`
+    /// and hands over to any member that can run the work.
+    ///
+    /// Suppose that the main work has given up on every member. Your task in `while_leader` then
+    /// starts again, so `hustings status` says `running` although the main work is not.
     ///
     /// # Errors
     /// [`LeadError::Work`] with the error that the work returned while this node led, or with

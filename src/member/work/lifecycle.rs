@@ -3,6 +3,9 @@
 //! After a failure, leadership moves on at once. The next leader backs off only if its own work has
 //! been failing. So a healthy member never waits, and more members do not mean more attempts.
 //!
+//! `work_failing` clears after a period without failures. That is about twice the time that the
+//! work ran before its last failure, but at least 15 s and at most ten minutes.
+//!
 //! `backoff.rs` has the delays.
 
 mod application;

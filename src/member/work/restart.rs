@@ -6,6 +6,9 @@
 //! within a term by name. A failed runtime counts as stuck work of the term in which it was found.
 //!
 //! There may be no leader to arrange that, so each stuck member asks all others for their state.
+//!
+//! If a restart would break the quorum, a member with a data directory waits as long as some member
+//! can run the work. A volatile one waits even if none can, since a restart would lose its state.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

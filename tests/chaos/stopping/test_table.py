@@ -1,4 +1,4 @@
-"""Each row of the table "When work is stopped" in docs/work.md, for each way of running work."""
+"""Each way in which docs/work.md says that work is stopped, for each way of running work."""
 
 import json
 import signal

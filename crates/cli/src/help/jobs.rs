@@ -51,9 +51,17 @@ the job is paused. Ctrl-C ends only the wait: to end the run, use `hustings job 
 `hustings job list` shows the lost runs. A run that has succeeded is refused. One whose outcome is
 unknown, as after a crash, needs --force: first check whether it did its work.
 
---all repeats one run after the other, also the due times that were missed or fell within a pause.
-It goes on after a run that fails, and names each run that it leaves out. It exits with 0 only if
-every run has succeeded. After Ctrl-C, the current run goes on, and no other is ordered.",
+--all repeats the losses that the job table holds when the command starts, one after the other.
+That includes cancelled runs, and each due time that was missed or fell within a pause. Resume a
+paused job first, because the table can lack the latest due times of a pause that still lasts.
+
+--all first waits for a run from an earlier `job run` or `job retry`. It goes on after a run that
+fails. If the leader does not accept one retry, it skips that job's remaining lost runs. Without
+--force, it also skips each run that may have done its work. Each skipped loss gets a line with the
+reason, and its result in JSON is `not_repeated`.
+
+--all exits with 0 only if every run has succeeded, or none was lost. After Ctrl-C, the current run
+goes on, and no other is ordered. It is safe to run the command again.",
         examples: &[
             ("job retry planner-0:7300 report --wait", "the latest lost run"),
             ("job retry planner-0:7300 report --due 2026-03-01T02:30:00Z", ""),

@@ -1,6 +1,9 @@
 //! Decides when failing jobs make the leader hand over (a *move*), and when a job that keeps
 //! crashing may try again. A *victim* is a member on which it crashed. A *rare* job has a period of
 //! at least `RARE_PERIOD`.
+//!
+//! A rare job's last attempt waits for the move, so that it runs on another member. Long runs of
+//! other jobs can delay the move, and so that attempt, by up to an hour.
 
 use std::time::Duration;
 

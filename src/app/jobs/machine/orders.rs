@@ -1,4 +1,8 @@
 //! Applies orders (run, retry, pause, resume, cancel) to the job table.
+//!
+//! An ordered run waits for the job's unfinished scheduled run. In a paused job, that run's retries
+//! wait, so the ordered run waits only for the current attempt. A pause holds back neither an
+//! ordered run nor its retries.
 
 use std::time::Duration;
 

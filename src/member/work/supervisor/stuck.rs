@@ -1,5 +1,16 @@
 //! Judges work that does not end, and a runtime that runs no task. `work/restart.rs` says when it is
 //! this member's turn to be restarted for that.
+//!
+//! A runtime that runs no task may only be in a long computation, so it is judged in two stages:
+//!
+//! 1. *Blocked*, after 30 s: `work_stuck` is a ticket. A member without work leaves leadership to
+//!    the others. A leader's work is not stopped, unless it has a `Requests`, whose health check
+//!    fails after 3.5 s.
+//! 2. *Failed*, once a job's `timeout` or the `work_timeout` has passed too. Any work may be the
+//!    cause, so the member waits for the timeouts of all that ran when the block began, and five
+//!    minutes for a scheduled run without one. Then it pages, hands over and fails `/live`. It
+//!    cancels the async runs, which uses up one attempt of each. From then on, SIGTERM stops the
+//!    member and ends the process, without a return to `main`.
 
 use std::time::Duration;
 

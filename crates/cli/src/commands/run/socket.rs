@@ -1,4 +1,4 @@
-//! Serves leadership to local programs on a Unix socket (`docs/socket.md`). Clients queue, and each
+//! Serves leadership to local programs on a Unix socket (`docs/work.md`). Clients queue, and each
 //! leadership goes to one, the *holder*, which renews its lease until it releases it.
 //!
 //! A holder may outlive a killed member. So `LeaseRecord` (`socket/lease_record.rs`) stores the

@@ -2,6 +2,7 @@
 //!
 //! A process is such a *worker* if it has no handler for the signal, while its parent has one and
 //! listens on the same socket, as in hypercorn. The signal would end the worker in mid-request.
+//! So the worker and its children get it only if that parent exits first, or just before SIGKILL.
 //!
 //! Every other process gets the signal. That a process has a handler does not show that it passes
 //! the signal on: a wrapper may only wait for its child. But a wrapper does not listen.
