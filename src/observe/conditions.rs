@@ -1,8 +1,12 @@
 //! Conditions: lasting problems, such as a lost quorum. Each is logged at once, again while it
 //! lasts, and when it ends.
 //!
-#![doc = include_str!("conditions.md")]
+//! [The manual](crate::guide::conditions) has the meaning, the severity and the remedy of each.
+//!
+//! The message of a condition of jobs names up to five jobs. While those stay the same, its due
+//! times are updated at most every ten minutes.
 
+mod remedies;
 pub(crate) mod table;
 
 use std::fmt;

@@ -1,6 +1,7 @@
 //! Diagnostics that need no setup: log lines without telemetry, and conditions with their causes.
 
 use std::assert_matches;
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use hustings::config::Timing;
@@ -196,41 +197,53 @@ async fn missing_bootstrap_members_are_reported_with_address_and_cause() {
     a.shutdown().await;
 }
 
-/// The page has a row for every condition and for every alarm, and for nothing else.
+/// Reads the page at run time, so that an edit of it rebuilds nothing.
+fn conditions_page() -> String {
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/conditions.md");
+    std::fs::read_to_string(path).expect("the page")
+}
+
+/// Removes the backticks, and replaces each `[text][label]` with its text.
+fn plain_text(markdown: &str) -> String {
+    let mut plain = String::new();
+    let mut rest = markdown;
+    while let Some((before, link)) = rest.split_once('[') {
+        let (text, label) = link.split_once("][").expect("a link with a label");
+        plain.extend([before, text]);
+        rest = label.split_once(']').expect("the end of the label").1;
+    }
+    (plain + rest).replace('`', "")
+}
+
 #[test]
-fn the_conditions_page_lists_exactly_the_conditions_and_alarms() {
-    let page = include_str!("../../src/observe/conditions.md");
-    let mut tables: Vec<Vec<&str>> = Vec::new();
-    for line in page.lines() {
-        if line.starts_with("| condition") || line.starts_with("| alarm") {
-            tables.push(Vec::new());
-        } else if let Some((code, rest)) =
-            line.strip_prefix("| `").and_then(|line| line.split_once("` | "))
-        {
-            let mut cells: Vec<&str> = rest.trim_end_matches('|').split(" | ").collect();
-            if tables.len() == 1 {
-                let kind = ConditionKind::from_code(code).expect("a condition");
-                let blocks = if kind.blocks_rollout() { "yes" } else { "no" };
-                let rating: Vec<_> = cells.drain(..2).collect();
-                assert_eq!(rating, [kind.severity().code(), blocks], "{code}");
-            }
-            assert!(
-                cells.len() == 2 && cells.iter().all(|cell| cell.trim().len() > 5),
-                "says what to do: {line}"
-            );
-            tables.last_mut().expect("a table").push(code);
-        }
+fn the_conditions_page_has_the_rating_and_the_remedy_of_each_condition() {
+    let page = conditions_page();
+    let mut listed = BTreeSet::new();
+    for section in page.split("\n### ").skip(1) {
+        let (code, text) = section.split_once("\n\n").expect("a text below the heading");
+        let kind = ConditionKind::from_code(code).expect("a condition");
+        assert!(listed.insert(code), "{code} is listed twice");
+
+        let blocks = if kind.blocks_rollout() { "a" } else { "no" };
+        let rating = format!("**{}.** blocks {blocks} rollout.", kind.severity().code());
+        assert!(text.to_lowercase().starts_with(&rating), "{code} is rated {rating}");
+
+        let remedy = text.lines().find_map(|line| line.strip_prefix("**Do:** "));
+        assert_eq!(plain_text(remedy.expect("a remedy")), kind.advice(), "{code}");
     }
 
-    let sorted = |codes: Vec<&str>| {
-        codes.into_iter().map(str::to_owned).collect::<std::collections::BTreeSet<_>>()
-    };
-    let [conditions, alarms] = tables.try_into().expect("two tables");
-    assert_eq!(
-        sorted(conditions),
-        sorted(ConditionKind::ALL.iter().map(|kind| kind.code()).collect())
-    );
-    assert_eq!(sorted(alarms), sorted(Alarm::ALL.iter().map(|alarm| alarm.code()).collect()));
+    let all: BTreeSet<&str> = ConditionKind::ALL.iter().map(|kind| kind.code()).collect();
+    assert_eq!(listed, all);
+}
+
+#[test]
+fn the_conditions_page_lists_exactly_the_alarms() {
+    let page = conditions_page();
+    let rows = page.lines().filter_map(|line| line.strip_prefix("| `")?.split_once("` | "));
+    let listed: BTreeSet<&str> = rows.map(|(code, _)| code).collect();
+
+    let all: BTreeSet<&str> = Alarm::ALL.iter().map(|alarm| alarm.code()).collect();
+    assert_eq!(listed, all);
 }
 
 /// A common mistake is to await `shutdown` without polling the work that it waits for. That gets a

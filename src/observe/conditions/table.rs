@@ -3,7 +3,7 @@
 //!
 //! The member applies this table, and every view shows the member's answer. A view reads the table
 //! itself only for a condition that it infers, or whose record has no rating. The remedies are in
-//! `conditions.md`, which is also the table's page in the manual.
+//! `remedies.rs`, and the table's page in the manual is `docs/conditions.md`.
 
 use std::fmt;
 use std::time::Duration;
@@ -305,11 +305,7 @@ impl ConditionKind {
     /// restores the work comes first.
     #[must_use]
     pub fn advice(self) -> String {
-        let row = format!("| `{}` |", self.code());
-        let rows = include_str!("../conditions.md").lines();
-        let cells = rows.filter_map(|line| line.strip_prefix(&row)).next().unwrap_or_default();
-        let advice = cells.split('|').nth(3).unwrap_or_default().trim();
-        without_links(&advice.replace('`', ""))
+        super::remedies::of(self).to_owned()
     }
 }
 
@@ -328,18 +324,6 @@ pub fn pause_advice(pause: Duration) -> Option<String> {
 /// What to say in place of [`pause_advice`].
 pub const PAUSE_TOO_LONG: &str =
     "find the cause: a tolerance for such a pause would delay every failover as long";
-
-fn without_links(markdown: &str) -> String {
-    let mut plain = String::new();
-    let mut rest = markdown;
-    while let Some((before, link)) = rest.split_once('[') {
-        let Some((text, target)) = link.split_once("](") else { break };
-        let Some((_, after)) = target.split_once(')') else { break };
-        plain.extend([before, text]);
-        rest = after;
-    }
-    plain + rest
-}
 
 impl fmt::Display for ConditionKind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
