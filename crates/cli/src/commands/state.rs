@@ -32,8 +32,8 @@ pub(crate) struct State {
     asked: ReportArgs,
 }
 
-const NO_AGENT_STATES: &str = "no agent states here. Journals lack those of workers, of release 0.1.1 \
-                               and of thinned hours; spans have them.";
+const NO_AGENT_STATES: &str =
+    "the journals show no agents at this time. If you run agents, pass their spans too.";
 
 /// The cells of each row, by its name.
 type Rows = BTreeMap<String, Vec<String>>;
@@ -114,8 +114,13 @@ pub(super) fn run(arguments: &State, out: &mut dyn Write) -> io::Result<Verdict>
             };
             [vec![columns.iter().map(|column| (*column).to_owned()).collect()], rows].concat()
         };
+        let has_members = !first.members.is_empty();
         if history.is_some() {
-            table(&rows(&MemberState::COLUMNS, Snapshot::member_rows), out)?;
+            if has_members || second.is_some() {
+                table(&rows(&MemberState::COLUMNS, Snapshot::member_rows), out)?;
+            } else {
+                writeln!(out, "  No member has a record for this time.")?;
+            }
         }
         // Omit the table if the group has no agents.
         let agents = rows(&AgentState::COLUMNS, Snapshot::agent_rows);
@@ -132,7 +137,7 @@ pub(super) fn run(arguments: &State, out: &mut dyn Write) -> io::Result<Verdict>
         if agents_at < at && !ends_report {
             writeln!(out, "Note: the workers are shown as of {agents_at} UTC.")?;
         }
-        if history.is_some_and(|history| may_lack_agents(history, &first)) {
+        if has_members && history.is_some_and(|history| may_lack_agents(history, &first)) {
             writeln!(out, "Note: {NO_AGENT_STATES}")?;
         }
         // Name the members whose records are missing from the input.

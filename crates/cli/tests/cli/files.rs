@@ -339,6 +339,11 @@ fn state_says_when_its_time_is_outside_the_evidence() {
         let at = format!("2026-12-29T{time}Z");
         let (_, out, err) = run(&["state", "--at", &at, &journal.to_string_lossy()]);
         assert_eq!(out.contains("the evidence covers only"), is_outside, "{out}{err}");
+
+        let is_before = time == "02:30:00";
+        assert_eq!(out.contains("No member has a record for this time"), is_before, "{out}{err}");
+        assert_eq!(out.contains("last record"), !is_before, "{out}{err}");
+        assert!(!(is_before && out.contains("agents")), "{out}{err}");
     }
 }
 
