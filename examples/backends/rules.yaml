@@ -143,6 +143,8 @@ groups:
           severity: page
 
       # STEP 3: one page for each fault. Unless noted, the value of these series is the time at which a problem began.
+      # The first problem of an area pages, and those of that area that begin within ten minutes are tickets. The work and its jobs are one
+      # area. The members, their disks and their network are another. While the cluster has no leader, only RaftNoLeader can start a page.
 
       # The problems that would page. One that comes and goes keeps its first time.
       - record: raft:urgent

@@ -47,8 +47,96 @@
 //! | `peers` | each with a round trip in microseconds, `ok`, or why it is lost, and with `non_voter`; the name alone if nothing is known. A leader that is in contact is left out | |
 //! | `conditions` | the codes of the conditions that hold | none |
 //!
+//! A `run` line with `status` holds the application's status text. Thinning omits these lines.
+//!
 //! An idle member writes at most 0.3 MB an hour, with up to 60 groups: it lengthens the interval
 //! between its signs of life, up to five minutes, to stay within that.
+//!
+//! ## Stops and failed starts
+//!
+//! A member records why it begins to stop as `stopping`, with the signal or the error in `text`.
+//! The span is `raft.member.stopping`. A failing disk stops no member: it raises `storage_failed`.
+//!
+//! | `stopping` | meaning |
+//! |---|---|
+//! | `signal` | `hustings run` or a `Service` received a signal. |
+//! | `shutdown` | The application asked for the stop. |
+//! | `dropped` | The application dropped its last `Elector` or its `Service`. |
+//! | `work_ended` | The work of `while_leader_until` returned. |
+//! | `work_failed` | That work gave up or panicked. |
+//! | `removed` | `hustings run` was removed from the cluster. |
+//! | `duplicate_node` | Another process runs on a copy of the data directory. |
+//! | `error` | Another error, such as an invalid job. |
+//!
+//! A member that cannot start records `start_failed`. The span is `raft.member.start_failed`.
+//!
+//! | `start_failed` | meaning |
+//! |---|---|
+//! | `transport` | The port cannot be used. |
+//! | `storage` | The stored state cannot be used. |
+//! | `certificate` | The certificate cannot be used. |
+//! | `settings` | A setting is invalid, or conflicts with the data directory. |
+//! | `error` | Another error, such as a missing command. |
+//!
+//! A failed start is written only if a member has used the data directory before, and no process
+//! holds its lock. The line has the names that are stored in that directory. The same error is
+//! written at most once a minute, and nothing is written if the file would have to rotate. Your own
+//! observers do not get this report, except those given to `telemetry`.
+//!
+//! ## Requests
+//!
+//! A leader with a `Requests` writes `admission` whenever it begins or ceases to admit requests, or
+//! has another reason to admit none. The span is `raft.requests.changed`.
+//!
+//! | `admission` | meaning |
+//! |---|---|
+//! | `admitted` | It admits requests. |
+//! | `starting` | The old leader's lease or its own first health check has not ended. |
+//! | `setting_up` | Its set-up runs. |
+//! | `check_failing` | Its check fails with `error`. |
+//! | `check_flapping` | The check's result has changed over six times without a pause of 30 s. |
+//! | `stopping` | It waits for the open requests, in a handover or after a pause. |
+//! | `paused` | An operator has paused the job `requests`. |
+//! | `ended` | The job has ended, or has lost the lease. |
+//!
+//! While the check flaps, further changes are not written. Each sign of life of the leader repeats
+//! the state as `requests`, and the error as `check_error`. So a reader knows the state after a
+//! rotation, and learns when the flapping has ended. Thinning treats each state as a kind of line,
+//! and omits changes only in the middle of a long loop.
+//!
+//! ## Facts for the remedies
+//!
+//! These fields are left out while they are empty. Releases before 0.3.0 have none of them.
+//!
+//! - `cannot_vote`, in a leader's sign of life: the voters in contact that would grant no vote.
+//! - `journal_error`, in a sign of life: why the journal cannot be written. Until that ends, only
+//!   spans and `/status` have it.
+//! - `no_jobs`, in a sign of life: the group has a job table, and the member's application runs and
+//!   declares no job.
+//! - `in_progress`, in a condition: the jobs that were in progress each time that the work died or
+//!   fell silent.
+//! - `links`, in a condition: the broken links between followers, as `b=c` if `b` does not reach
+//!   `c`.
+//!
+//! ## Jobs
+//!
+//! A run of a job takes two commits of the job table. The journal summarizes their events, as
+//! `monitor/routine.rs` decides. Metrics, the `DEBUG` log and your own observers get every event.
+//!
+//! ```text
+//! {"v":2,"run":{...},"jobs_term":1,"omitted":[312,324],"committed":19}
+//! {"v":2,"run":{...},"jobs_term":1,"omitted":[325,336],"committed":20,"job":"report","due":"2026-12-28T11:32:08Z","attempt":1,"outcome":"succeeded","ran_ms":34}
+//! ```
+//!
+//! | field | meaning |
+//! |---|---|
+//! | `jobs_term` | The member's term. The other fields appear where they apply. |
+//! | `omitted` | The `sequence` of the first and of the last event that the line stands for. |
+//! | `committed` | The index of the newest record that those events committed, in that term. |
+//! | `job` and the fields after it | An attempt that has ended: `JobAttempt` in `reports.rs`. |
+//!
+//! A leader's sign of life has the number of its running continuous jobs as `continuous`, unless
+//! that is 0.
 //!
 //! # Limits
 //!
@@ -56,9 +144,6 @@
 //! written: a `repeated` line reports the count once a minute, and before any other event. An
 //! election that ends differently is written from its start. Reports are written at once, so they
 //! may precede events that happened earlier.
-//!
-//! The events of a job table's routine commits are summarized in `run` lines, which also record the
-//! attempts of jobs. `docs/internals/formats.md` lists their fields.
 //!
 //! **It never blocks the driver.** Events go into a queue, and a dedicated thread writes them. If a
 //! stalled disk fills the queue, further events are dropped, and a `dropped` line records how many

@@ -126,7 +126,11 @@ const ADMIN: &[Entry] = &[
         notes: "\
 Waits until no run is in progress, however long that takes, and names the runs on standard error.
 New long runs are held back meanwhile. Ctrl-C during this wait changes nothing, and
-`hustings job cancel` ends a run.",
+`hustings job cancel` ends a run. The held runs start on the successor.
+
+The command is refused once no other member can run the work. If the leader stops meanwhile, or
+hands over because of a fault, its runs get only their usual deadline. The command then succeeds,
+or goes on at the new leader if --to-member names another member.",
         examples: &[
             ("transfer planner-0:7300 --to-member planner-2", ""),
             ("transfer planner-0:7300 --now", "cut off the runs that outlast the drain limit"),
@@ -182,7 +186,8 @@ Start the new member with --join (the setting `join`), before or after this comm
         summary: "Keep work off a member, for example during maintenance",
         notes: "\
 If the member leads, it waits for the runs as `hustings transfer` does, and hands over. It still
-votes, and stays drained across restarts until `hustings undrain`. It is safe to repeat this.",
+votes, and stays drained across restarts until `hustings undrain`. It is safe to repeat this.
+If it loses leadership during the wait, it is still drained, unless it has crashed.",
         examples: &[
             ("drain planner-1:7300", ""),
             ("drain planner-0:7300 planner-1", "look up the address of planner-1 at planner-0"),
@@ -206,7 +211,17 @@ votes, and stays drained across restarts until `hustings undrain`. It is safe to
         notes: "\
 Waits until the member can work, and gives it every group at a moment without runs in progress.
 Only what happens on that member during the trial counts. Jobs that did not finish are named.
+
+The member fails if a job or the work fails or hangs, or if its application exits.
 An application that has not started by the deadline (work_absent) fails.
+With Requests, it also fails if two requests panic while they hold a guard, or the only one does.
+It fails if its health check makes it hand over, or passes only on other members until the deadline.
+
+A trial does not judge the answers to requests, and passes without traffic. It cannot tell hung
+continuous work from idle work, unless that work has a timeout. If a bad release may fail later,
+pass a longer --watch. If a job is not due meanwhile, pass --run.
+A drained member or a witness cannot be tried. After a trial without a verdict, the work stays
+where it is.
 
 After --watch, the trial still waits for runs and periods of at most 10 s. Continuous work that has
 a timeout, and reported progress on the former leader, must begin to report it within 30 s.
@@ -274,7 +289,9 @@ const INCIDENTS: &[Entry] = &[
     Entry {
         name: "state",
         summary: "Show members and agents at a given time, with deadlocks and livelocks",
-        notes: "",
+        notes: "\
+To see every agent, pass spans. Journals lack the states of worker agents, and the states in their
+older, thinned part. Those of release 0.1.1 have no states of agents.",
         examples: &[
             ("state --at 08:18:37 data", ""),
             ("state --at 08:18:37 --diff 08:19 data", "only what differs between two times"),

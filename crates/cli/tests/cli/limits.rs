@@ -1,4 +1,4 @@
-//! Inputs at and beyond the limits that `docs/internals/formats.md` states.
+//! Inputs at and beyond the limits that `docs/limits.md` states.
 
 use std::fs::File;
 use std::io::Write;

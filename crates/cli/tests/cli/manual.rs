@@ -13,7 +13,8 @@ fn assert_outputs(page: &str) {
     for block in blocks {
         let (block, _) = block.split_once("```").expect("the end of the block");
         let (command, shown) = block.split_once('\n').expect("a command line");
-        let arguments = command.replace("?.journal.gz", "a.journal.gz b.journal.gz c.journal.gz");
+        // That sample has the journals of three members of `hustings run`, whose leader is killed.
+        let arguments = command.replace("why data ", "why default_timing.journal.gz ");
 
         let output = Command::new(env!("CARGO_BIN_EXE_hustings"))
             .args(arguments.split_whitespace())

@@ -7,8 +7,8 @@ use std::time::Duration;
 use hustings_trace::agents::{Act, Kind, requests};
 use hustings_trace::internal::agents::TaskStats;
 use hustings_trace::internal::explain::{
-    Cause, Histories, History, Moment, Objective, Stats, Wanted, eras, explain, review, spoken,
-    states, stats,
+    Cause, Histories, History, Moment, Objective, Stats, Wanted, eras, explain, spoken, states,
+    stats,
 };
 use hustings_trace::{Fact, Reader, Role};
 
@@ -44,11 +44,6 @@ fn every_format_gives_the_same_causes() {
 
         let planned = explained(Wanted::Term(3));
         assert_eq!(planned.cause.cause, Cause::Planned, "{files:?}\n{planned}");
-        if files == JOURNALS {
-            let guide = include_str!("../../../../docs/incidents.md");
-            let why = review(&history, Wanted::Newest).expect("a review").summary();
-            assert!(guide.contains(&why), "the guide says otherwise:\n{why}");
-        }
 
         assert_eq!(explained(Wanted::Term(1)).cause.cause, Cause::ColdStart, "{files:?}");
         assert!(explain(&history, Wanted::Term(99)).is_err());

@@ -11,9 +11,11 @@ use crate::event::Event;
 use crate::moment::Moment;
 use crate::{Ballot, Fact, Name};
 
+/// The time until the first election began, except for any wait for `tolerate_pauses`.
 pub(crate) const DETECTION: &str = "detection";
 pub(crate) const TOLERATE_PAUSES: &str = "tolerate_pauses";
 pub(crate) const VOTES_ON_DISK: &str = "votes on disk";
+/// The time from the new leader's election until a majority had confirmed it.
 pub(crate) const ESTABLISHMENT: &str = "establishment";
 pub(crate) const FORMER_LEASE: &str = "former lease";
 

@@ -35,18 +35,27 @@ pub(super) struct Job<'h> {
 /// A job's state at the end of the evidence: the first of these that applies.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum State {
+    /// A deploy has dropped it, so it is not counted.
     Undeclared,
+    /// An operator has paused it.
     Paused,
+    /// An attempt has failed, and the job has not recovered since.
     Failed,
+    /// An attempt was cut off, and the job has not recovered since.
     CutOff,
+    /// The condition `job_overdue` names it.
     Overdue,
+    /// The condition `work_silent` names it.
     Silent,
     /// No member runs the work, or the job waits for something other than its due time.
     Waiting,
     /// It has lost a run since its last success.
     LostRuns,
+    /// It has no schedule. Until one of its attempts ends, the records do not name it.
     Continuous,
+    /// Its last run that ended has succeeded.
     Succeeded,
+    /// None of its runs has ended in the records.
     NoResult,
 }
 
