@@ -15,6 +15,33 @@ use crate::raft::types::error_marker::{GivenUp, chain};
 use crate::raft::types::whole_millis;
 
 /// Any error that the application's work returns.
+///
+/// # With `anyhow`
+///
+/// `?` does not convert a boxed error to an `anyhow::Error`. Convert it with `from_boxed`:
+///
+#[cfg_attr(feature = "service", doc = "```no_run")]
+#[cfg_attr(not(feature = "service"), doc = "```ignore")]
+/// use anyhow::Error;
+/// use hustings::{Leadership, Service, Settings};
+///
+/// #[tokio::main]
+/// async fn main() -> anyhow::Result<()> {
+///     let service = Service::start(Settings::from_env()?).await.map_err(Error::from_boxed)?;
+///     service.run(async |lead| Ok(work(lead).await?)).await.map_err(Error::from_boxed)
+/// }
+///
+/// async fn work(lead: Leadership) -> anyhow::Result<()> {
+///     loop {
+///         lead.sleep(std::time::Duration::from_secs(1)).await?;
+///     }
+/// }
+/// ```
+///
+/// hustings recognizes the error `GiveUp`, which says not to retry, and the errors that end a
+/// leadership. They keep their meaning when you wrap them in `anyhow`, `eyre` or your own error
+/// type. To find such an error yourself, use `is` or `chain()`: `root_cause()` can be a private
+/// type.
 pub type BoxError = Box<dyn std::error::Error + Send + Sync>;
 
 /// The way in which one run of the work ended.
