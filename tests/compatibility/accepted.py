@@ -39,7 +39,7 @@ class Edit:
 
 @dataclass(frozen=True)
 class Accepted:
-    # A `####` heading under GUIDE.
+    # A `#####` heading in one of the groups under GUIDE.
     heading: str
     check: Check
     program: str
@@ -169,7 +169,7 @@ def edits(rows: Iterable[Accepted]) -> list[Edit]:
 
 
 def upgrade_steps(changelog: str) -> set[str]:
-    """Returns the `####` headings under GUIDE."""
+    """Returns the `#####` headings under GUIDE. Its `####` headings only group them."""
     guide = changelog.partition(f"\n{GUIDE}\n")[2]
     guide = re.split(r"^#{1,3} ", guide, maxsplit=1, flags=re.MULTILINE)[0]
-    return set(re.findall(r"^#### (.*)$", guide, re.MULTILINE))
+    return set(re.findall(r"^##### (.*)$", guide, re.MULTILINE))
