@@ -1,5 +1,6 @@
-# A CA for this cluster alone, and the Issuer that the pods name. Needs cert-manager.
-# Anyone who can create pods or certificates in the namespace can get a member's certificate.
+# Optional: a CA for this cluster alone, so that each pod gets a key of its own in place of the shared one.
+# Needs cert-manager and its csi-driver: see "Certificates" in docs/kubernetes.md.
+# Anyone who can create pods or certificates in the namespace can get a member's certificate, or an operator's.
 apiVersion: cert-manager.io/v1
 kind: Issuer
 metadata:

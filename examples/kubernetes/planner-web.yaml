@@ -1,5 +1,5 @@
 # Three pods that all run a web server, behind the Service `planner-web`. The leader also runs the work.
-# Apply this instead of planner.yaml, after issuer.yaml: see docs/guide/7-deploy.md.
+# Apply this instead of planner.yaml, once the Secret exists: see docs/kubernetes.md.
 # It passes the `restricted` Pod Security profile.
 apiVersion: v1
 kind: Service
@@ -74,7 +74,7 @@ spec:
         runAsNonRoot: true
         runAsUser: 10001
         runAsGroup: 10001
-        # Makes the data volume writable for that group.
+        # Makes the data volume writable, and the Secret readable, for that group.
         fsGroup: 10001
         seccompProfile: {type: RuntimeDefault}
       # Prefers one member per node. In production, require it: a node with two of three members takes
@@ -101,6 +101,8 @@ spec:
         - {name: HUSTINGS_STATEFULSET_REMOVE_AFTER, value: 30s}
         - {name: HUSTINGS_DATA, value: /var/lib/planner}
         - {name: HUSTINGS_TLS, value: /etc/planner/tls}
+        # A certificate with this name may send admin commands. The shared one has it.
+        - {name: HUSTINGS_OPERATORS, value: ops}
         # Followers learn this URL from the leader, and can forward requests to it: see docs/requests.md.
         # It has the pod's IP address, because DNS can give out a replaced pod's old address for 30 s.
         # With IPv6, write http://[$(POD_IP)]:8000.
@@ -145,6 +147,7 @@ spec:
           failureThreshold: 3
         volumeMounts:
         - {name: data, mountPath: /var/lib/planner}
+        # Not with subPath, which would hide a renewed certificate from the pod.
         - {name: tls, mountPath: /etc/planner/tls, readOnly: true}
         - {name: tmp, mountPath: /tmp}
         resources:
@@ -154,17 +157,10 @@ spec:
       volumes:
       # Most programs need a temporary directory, and the root file system is read-only.
       - {name: tmp, emptyDir: {}}
-      # ca.crt, tls.crt and tls.key of this pod, from cert-manager's csi-driver. Renewal needs no restart.
+      # The certificate that all pods share. It must name each pod. For a key per pod from cert-manager,
+      # see "Certificates" in docs/kubernetes.md. With this mode, only root and fsGroup read the files.
       - name: tls
-        csi:
-          driver: csi.cert-manager.io
-          readOnly: true
-          volumeAttributes:
-            csi.cert-manager.io/issuer-name: planner
-            csi.cert-manager.io/dns-names: ${POD_NAME}
-            csi.cert-manager.io/key-usages: digital signature,server auth,client auth
-            # The files have mode 0440, and without this only root can read them.
-            csi.cert-manager.io/fs-group: "10001"
+        secret: {secretName: planner-tls, defaultMode: 0440}
   volumeClaimTemplates:
   # Holds the member's vote, which must survive the pod.
   - metadata: {name: data}

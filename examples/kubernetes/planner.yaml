@@ -1,5 +1,5 @@
 # Three pods, of which the leader runs the program `planner`. It passes the `restricted` Pod Security
-# profile. Build the image from Dockerfile and apply issuer.yaml first: see docs/guide/7-deploy.md.
+# profile. First build the image from Dockerfile, and create the Secret: see docs/kubernetes.md.
 # For a program that serves web requests, use planner-web.yaml instead.
 apiVersion: v1
 kind: Service
@@ -41,7 +41,7 @@ spec:
   podManagementPolicy: Parallel
   # A version that fails the readiness probe within this time stops the rollout at its first pod.
   # Before Kubernetes 1.34, a Parallel rollout ignores it.
-  # Without --standby only the leader starts the program: see "Stop a bad release" in docs/kubernetes.md.
+  # Without --standby only the leader starts the program: see "Release on Kubernetes" in docs/kubernetes.md.
   minReadySeconds: 10
   selector:
     matchLabels: {app: planner}
@@ -62,7 +62,7 @@ spec:
         runAsNonRoot: true
         runAsUser: 10001
         runAsGroup: 10001
-        # Makes the data volume writable for that group.
+        # Makes the data volume writable, and the Secret readable, for that group.
         fsGroup: 10001
         seccompProfile: {type: RuntimeDefault}
       # Prefers one member per node. In production, require it: a node with two of three members takes
@@ -89,6 +89,8 @@ spec:
         - {name: HUSTINGS_STATEFULSET_REMOVE_AFTER, value: 30s}
         - {name: HUSTINGS_DATA, value: /var/lib/planner}
         - {name: HUSTINGS_TLS, value: /etc/planner/tls}
+        # A certificate with this name may send admin commands. The shared one has it.
+        - {name: HUSTINGS_OPERATORS, value: ops}
         ports:
         - {name: raft, containerPort: 7300}
         securityContext:
@@ -111,6 +113,7 @@ spec:
           failureThreshold: 3
         volumeMounts:
         - {name: data, mountPath: /var/lib/planner}
+        # Not with subPath, which would hide a renewed certificate from the pod.
         - {name: tls, mountPath: /etc/planner/tls, readOnly: true}
         - {name: tmp, mountPath: /tmp}
         resources:
@@ -120,17 +123,10 @@ spec:
       volumes:
       # Most programs need a temporary directory, and the root file system is read-only.
       - {name: tmp, emptyDir: {}}
-      # ca.crt, tls.crt and tls.key of this pod, from cert-manager's csi-driver. Renewal needs no restart.
+      # The certificate that all pods share. It must name each pod. For a key per pod from cert-manager,
+      # see "Certificates" in docs/kubernetes.md. With this mode, only root and fsGroup read the files.
       - name: tls
-        csi:
-          driver: csi.cert-manager.io
-          readOnly: true
-          volumeAttributes:
-            csi.cert-manager.io/issuer-name: planner
-            csi.cert-manager.io/dns-names: ${POD_NAME}
-            csi.cert-manager.io/key-usages: digital signature,server auth,client auth
-            # The files have mode 0440, and without this only root can read them.
-            csi.cert-manager.io/fs-group: "10001"
+        secret: {secretName: planner-tls, defaultMode: 0440}
   volumeClaimTemplates:
   # Holds the member's vote, which must survive the pod.
   - metadata: {name: data}

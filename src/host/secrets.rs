@@ -4,6 +4,25 @@
 //! `values.rs` in a text. The patterns of `raft/types/passwords.rs` are for the secrets that it
 //! cannot know, such as a password from a file. The client packages have the same rules, and
 //! `tests/support/passwords.json` has the cases for all three languages.
+//!
+//! A member masks the errors of its work and jobs, a failed start, the storage, the transport and
+//! the exporter, and the reason given to `set_fit`. A known value is also found if the error has
+//! escaped or percent-encoded it, or quotes only a part of eight bytes or more. Of a URL in a
+//! variable such as `SLACK_WEBHOOK_URL`, the host stays readable.
+//!
+//! These values stay readable, because masking them would hide ordinary text:
+//!
+//! - A value of fewer than six bytes, or a plain word of up to seven letters.
+//! - A plain word of up to ten letters that is no password, as in `ROUTING_KEY=invoices`, or that
+//!   the environment also shows openly, as in `POSTGRES_PASSWORD=postgres`.
+//! - A path that begins with `/`, `./` or `~/`, and a number in a variable such as `MAX_TOKENS`.
+//! - A variable whose name only describes a secret, such as `SSH_KEY_PATH` or `TOKEN_TYPE`.
+//!
+//! The patterns also mask a harmless path, or a parameter such as `page_token`. They find PEM even
+//! if it is on one line, lacks its `BEGIN` line, or is encoded in base64 once more. They miss a
+//! URL's password that has a space. The CLI's messages keep the paths of the addresses that it was
+//! given. A setting whose value is a key or a certificate is refused without showing the value,
+//! except that `advertise` may hold a certificate.
 
 mod escapes;
 mod values;

@@ -248,12 +248,17 @@ mod long {
 
     #[test]
     #[ignore = "needs root, etcd, kube-apiserver, kube-controller-manager and kubectl"]
-    fn pods_start_without_ipv6_from_ordinal_9_with_fully_qualified_names() {
+    fn pods_start_without_ipv6_from_ordinal_9_with_full_names_and_keys_of_their_own() {
         let Some(mut node) = node(false) else { return };
+        let (_, volume) = GUIDE.split_once("```yaml\n- name: tls\n").expect("the guide's volume");
+        let (volume, _) = volume.split_once("```").expect("its end");
+        let cert_manager = volume.trim().replace('\n', "\n      ");
+
         let mut manifest = MANIFEST.to_owned();
         for (old, new) in [
             ("  replicas: 3\n", "  replicas: 4\n  ordinals: {start: 9}\n"),
             ("      enableServiceLinks", "      setHostnameAsFQDN: true\n      enableServiceLinks"),
+            ("secret: {secretName: planner-tls, defaultMode: 0440}", cert_manager.as_str()),
             ("SERVICE, value: planner", "SERVICE, value: planner.team.svc.cluster.local"),
             (
                 " env:\n",

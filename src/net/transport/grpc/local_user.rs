@@ -1,4 +1,7 @@
 //! Tells whether the client of a loopback connection runs as this member's user, or as root.
+//!
+//! If the lookup fails, the client counts as another user. Without `AF_NETLINK`, the lookup reads
+//! all of `/proc/net/tcp` for each connection.
 
 #[cfg(target_os = "linux")]
 mod linux;

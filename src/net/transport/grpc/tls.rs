@@ -5,6 +5,11 @@
 //! [domain](Tls::domain), or by the URI `spiffe://TRUST-DOMAIN/CLUSTER/NODE`. It needs both
 //! extended key usages, `serverAuth` and `clientAuth`, or none. Case does not matter in DNS names.
 //!
+//! One self-signed certificate may name all members, and be their only trusted CA. Whoever holds
+//! its key can then act as any of them. TLS also no longer catches a repeated name or swapped
+//! addresses, which the protocol reports as `wrong_address` instead. A CLI with that
+//! certificate counts as a member for the limits on connections.
+//!
 //! ```no_run
 //! use hustings::Elector;
 //! use hustings::transport::grpc::Tls;
@@ -135,6 +140,9 @@ impl Tls {
     /// Changed files are reloaded within a second, without a restart or an election. If they fail
     /// the checks made at startup, the previous ones stay in use and the member reports the
     /// condition `certificate_rejected`. See [the guide](crate::guide::encryption).
+    ///
+    /// The files may have a byte order mark and Windows' line ends. Each `BEGIN` and `END` needs a
+    /// line of its own, without indentation. A block that is commented out with `#` is ignored.
     ///
     /// # Errors
     /// [`TlsError::Read`], [`TlsError::Pem`], [`TlsError::NoProvider`].

@@ -4,11 +4,11 @@ mod admin;
 mod expiry;
 mod files;
 mod http;
+mod recipes;
 mod renewal;
 
 use std::assert_matches;
 use std::path::Path;
-use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -31,7 +31,6 @@ use crate::support::electors::shipped;
 use crate::support::log;
 use crate::support::ports;
 use crate::support::probe::Probe;
-use crate::support::process;
 use crate::support::tls::{alone, detail};
 use crate::support::waiting::{PATIENCE, patiently, until, until_told};
 
@@ -412,27 +411,6 @@ async fn a_cluster_in_plaintext_gets_to_tls_by_rolling_restarts() {
     }
     for elector in &electors {
         patiently(elector.shutdown()).await;
-    }
-}
-
-/// Runs the deployment guide's certificate commands in an empty directory.
-#[tokio::test]
-#[ignore = "needs openssl"]
-async fn the_commands_of_the_guide_make_certificates_that_work() {
-    process::find("openssl");
-    let guide = crate::support::root().join("docs/guide/7-deploy.md");
-    let guide = std::fs::read_to_string(guide).expect("the guide");
-    let (_, commands) = guide.split_once("```sh\n").expect("commands");
-    let (commands, _) = commands.split_once("```").expect("their end");
-    let made = tempfile::tempdir().expect("a directory");
-    let run = Command::new("sh").args(["-e", "-c", commands]).current_dir(made.path()).output();
-    let run = run.expect("a shell");
-    assert!(run.status.success(), "{}", String::from_utf8_lossy(&run.stderr));
-    for node in ["n1", "n2", "n3"] {
-        let tls = Tls::from_directory(made.path().join(node)).expect("its files");
-        let alone = Elector::builder().cluster("planner").node(node).listen("127.0.0.1:0");
-        let alone = alone.peers([(node, "127.0.0.1:1")]).expect_members(1).volatile().tls(tls);
-        patiently(alone.start().await.expect("a certificate of use").shutdown()).await;
     }
 }
 

@@ -10,8 +10,9 @@ use std::time::Duration;
 use rustix::process::Signal;
 use serde_json::Value;
 
+use super::GUIDE;
 use super::control_plane::{NAMESPACE, items, text};
-use crate::support::authority::Authority;
+use crate::support::authority::{Authority, Files};
 use crate::support::members;
 use crate::support::probe::Probe;
 use crate::support::waiting::poll;
@@ -22,6 +23,8 @@ const PATH: &str = "/image:/usr/sbin:/usr/bin:/sbin:/bin";
 pub(super) struct Runtime {
     folder: tempfile::TempDir,
     authority: Authority,
+    /// Stands in for the guide's Secret: one key, and a certificate with the guide's names.
+    shared: Files,
     ipv6: bool,
     started: u8,
 }
@@ -61,7 +64,12 @@ impl Runtime {
         let server = root.join("image/uvicorn");
         fs::write(&server, include_str!("web_server.py")).expect("a file");
         fs::set_permissions(server, Permissions::from_mode(0o755)).expect("a mode");
-        Runtime { folder, authority: Authority::new(), ipv6, started: 0 }
+
+        let names = GUIDE.lines().find_map(|line| line.strip_prefix("names=DNS:"));
+        let names: Vec<&str> = names.expect("the guide has names").split(",DNS:").collect();
+        let authority = Authority::new();
+        let shared = authority.files(&names, |_| {});
+        Runtime { folder, authority, shared, ipv6, started: 0 }
     }
 
     /// Replaces the hosts file of all pods, which stands in for the cluster's DNS.
@@ -141,17 +149,25 @@ impl Runtime {
             return disk;
         }
 
-        let attribute =
-            |key| &volume["csi"]["volumeAttributes"][format!("csi.cert-manager.io/{key}")];
-        let group = attribute("fs-group").as_str().map(|id| id.parse().expect("a group"));
-        let subject =
-            text(attribute("dns-names")).replace("${POD_NAME}", text(&pod["metadata"]["name"]));
+        let (files, group, mode) = if let Some(secret) = volume["secret"]["secretName"].as_str() {
+            assert!(GUIDE.contains(&format!("create secret generic {secret} ")), "no {secret}");
+            let group = pod["spec"]["securityContext"]["fsGroup"].to_string().parse::<u32>().ok();
+            let mode = volume["secret"]["defaultMode"].to_string().parse::<u32>().expect("a mode");
+            (self.shared.clone(), group, mode)
+        } else {
+            let attribute =
+                |key| &volume["csi"]["volumeAttributes"][format!("csi.cert-manager.io/{key}")];
+            let group = attribute("fs-group").as_str().map(|id| id.parse().expect("a group"));
+            let subject =
+                text(attribute("dns-names")).replace("${POD_NAME}", text(&pod["metadata"]["name"]));
+            (self.authority.files(&[subject.as_str()], |_| {}), group, 0o440)
+        };
 
         let tls = self.folder.path().join(format!("tls-{}", self.started));
-        self.authority.write(&tls.join("..data"), &self.authority.pem(), &subject);
+        files.write(&tls.join("..data"));
         for file in ["ca.crt", "tls.crt", "tls.key"] {
             symlink(Path::new("..data").join(file), tls.join(file)).expect("a link");
-            own(&tls.join(file), group, 0o440);
+            own(&tls.join(file), group, mode);
         }
         own(&tls, group, 0o550);
         tls
