@@ -10,6 +10,11 @@
 //! reports the link to its leader (`links.rs`). The leader also hears the second process itself,
 //! which gets no heartbeats and keeps asking for pre-votes. If `c` itself leads, only the follower
 //! can know of both processes.
+//!
+//! A member that knows of both raises `disk_not_admitted`, which alone blocks no rollout. The
+//! second process itself raises `no_leader`, or `disk_not_admitted` if the leader reaches both. If
+//! a follower's new connections lead to it too, the leader raises `followers_disconnected`, and
+//! `hustings status` does not count that link for `spare`.
 
 use std::time::Duration;
 
