@@ -1,9 +1,12 @@
-"""Compares what exporting costs under two programs. The method is in benches/README.md."""
+"""Measures what exporting and jobs cost. The method is in benches/README.md."""
 
 import argparse
 import contextlib
+import gzip
+import io
 import json
 import os
+import re
 import statistics
 import subprocess
 import sys
@@ -17,12 +20,25 @@ from datetime import datetime
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
-sys.path.append(str(Path(__file__).resolve().parents[1] / "tests/support"))
+ROOT = Path(__file__).resolve().parents[1]
+sys.path.append(str(ROOT / "tests/support"))
 
-from processes import fetch, poll, reserved_port, running_process
+from processes import fetch, open_url, poll, reserved_port, running_process
 
 WARM_UP = 35
 TRANSFERS = 60
+
+# An application with a job every 2 s, and as many yearly jobs as its argument says.
+JOBS = """
+import asyncio, sys, hustings
+
+async def nothing(lead):
+    pass
+
+count = int(sys.argv[1])
+idle = [hustings.Job(f"yearly-{n}", nothing, schedule="30 2 1 7 *") for n in range(count)]
+asyncio.run(hustings.while_leader([hustings.Job("often", nothing, schedule="2s"), *idle]))
+"""
 
 
 @dataclass
@@ -31,7 +47,7 @@ class Cluster:
     folder: Path
     addresses: dict[str, str]
     pids: list[int]
-    # The bytes of the request bodies, by path.
+    # The bytes of the request bodies by path, their "uncompressed" bytes, and the "spans".
     received: Counter[str]
 
     def leader(self) -> str | None:
@@ -41,6 +57,23 @@ class Cluster:
     def cpu_seconds(self) -> float:
         threads = (it for pid in self.pids for it in Path(f"/proc/{pid}/task").iterdir())
         return sum(int((it / "schedstat").read_text().split()[0]) for it in threads) / 1e9
+
+    def series(self) -> int:
+        """Counts each bucket of a histogram as one series."""
+        lines = []
+        for address in self.addresses.values():
+            with open_url(f"http://{address}/metrics", timeout=30) as answer:
+                lines += answer.read().splitlines()
+        return sum(1 for line in lines if line and not line.startswith(b"#"))
+
+    def bytes_between_members(self) -> int:
+        """Sums the TCP payload that the members' open connections have carried so far."""
+        ends = [f"{end} {at}" for at in self.addresses.values() for end in ("src", "dst")]
+        command = ["ss", "-tinH", "state", "established", " or ".join(ends)]
+        return sum(map(int, re.findall(rb"bytes_sent:(\d+)", subprocess.check_output(command))))
+
+    def totals(self) -> Counter[str]:
+        return self.received + Counter(traffic=self.bytes_between_members())
 
     def transfer(self) -> None:
         address = self.addresses[poll(self.leader, "for a leader", 30)]
@@ -54,14 +87,44 @@ class Cluster:
         return [(until - since).total_seconds() * 1000 for since, until in ends]
 
 
+def read_varint(stream: io.BytesIO) -> int:
+    value = shift = 0
+    while (byte := stream.read(1)[0]) >= 0x80:
+        value |= (byte & 0x7F) << shift
+        shift += 7
+    return value | byte << shift
+
+
+def fields(message: bytes, number: int) -> Iterator[bytes]:
+    """Yields one field of a protobuf message whose fields are all strings or messages."""
+    stream = io.BytesIO(message)
+    while stream.tell() < len(message):
+        tag = read_varint(stream)
+        value = stream.read(read_varint(stream))
+        if tag >> 3 == number:
+            yield value
+
+
+def count_spans(request: bytes) -> int:
+    """The field numbers are OTLP's `resource_spans`, `scope_spans` and `spans`."""
+    scopes = (scope for resource in fields(request, 1) for scope in fields(resource, 2))
+    return sum(1 for scope in scopes for _ in fields(scope, 2))
+
+
 @contextlib.contextmanager
 def collector(received: Counter[str]) -> Iterator[str]:
     class Handler(BaseHTTPRequestHandler):
         protocol_version = "HTTP/1.1"
 
         def do_POST(self) -> None:
-            size = len(self.rfile.read(int(self.headers["Content-Length"])))
-            received[self.path] += size
+            body = self.rfile.read(int(self.headers["Content-Length"]))
+            received[self.path] += len(body)
+
+            if self.headers["Content-Encoding"] == "gzip":
+                body = gzip.decompress(body)
+            received["uncompressed"] += len(body)
+            if self.path == "/v1/traces":
+                received["spans"] += count_spans(body)
             self.wfile.write(b"HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n")
 
     with ThreadingHTTPServer(("127.0.0.1", 0), Handler) as server:
@@ -80,6 +143,7 @@ def start(stack: contextlib.ExitStack, program: Path, work: list[str]) -> Cluste
     variables = os.environ | {
         "OTEL_EXPORTER_OTLP_ENDPOINT": stack.enter_context(collector(cluster.received)),
         "OTEL_EXPORTER_OTLP_PROTOCOL": "http/protobuf",
+        "PYTHONPATH": str(ROOT / "clients/python/src"),
     }
 
     peers = [f"--peer={node}={address}" for node, address in addresses.items()]
@@ -92,15 +156,24 @@ def start(stack: contextlib.ExitStack, program: Path, work: list[str]) -> Cluste
 
 def measure_volume(clusters: dict[str, Cluster], seconds: int) -> None:
     time.sleep(WARM_UP)
-    before = {name: (it.received.copy(), it.cpu_seconds()) for name, it in clusters.items()}
+    before = {name: (it.totals(), it.cpu_seconds()) for name, it in clusters.items()}
     time.sleep(seconds)
+    after = {name: (it.totals(), it.cpu_seconds()) for name, it in clusters.items()}
 
-    print(f"{'':22}MB/h of spans  of metrics  CPU, % of a core")
+    columns = ["spans", "MB of spans", "series", "MB of metrics", "MB uncompressed"]
+    columns += ["MB between members", "CPU, % of a core"]
+    print("| in an hour |", " | ".join(columns), "|")
+    print("|---" * (len(columns) + 1) + "|")
     for name, cluster in clusters.items():
-        sent = cluster.received - before[name][0]
-        spans, metrics = (sent[f"/v1/{it}"] * 3600 / seconds / 1e6 for it in ("traces", "metrics"))
-        cpu = (cluster.cpu_seconds() - before[name][1]) * 100 / seconds
-        print(f"{name:22}{spans:13.1f}{metrics:12.1f}{cpu:18.3f}")
+        sent = after[name][0] - before[name][0]
+        keys = ("/v1/traces", "/v1/metrics", "uncompressed", "traffic")
+        traces, metrics, uncompressed, traffic = (sent[it] * 3600 / seconds / 1e6 for it in keys)
+        spans = sent["spans"] * 3600 / seconds
+        cpu = (after[name][1] - before[name][1]) * 100 / seconds
+        print(
+            f"| {name} | {spans:.0f} | {traces:.1f} | {cluster.series()} | {metrics:.1f} "
+            f"| {uncompressed:.1f} | {traffic:.1f} | {cpu:.3f} |"
+        )
 
 
 def measure_elections(clusters: dict[str, Cluster]) -> None:
@@ -118,18 +191,26 @@ def measure_elections(clusters: dict[str, Cluster]) -> None:
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("program", type=Path, help="the `hustings` to measure")
-    parser.add_argument("baseline", type=Path, help="another, such as the last release")
+    parser.add_argument("baseline", type=Path, nargs="?", help="another, such as the last release")
     parser.add_argument("--seconds", type=int, default=200, help="how long to count (200)")
     options = parser.parse_args()
 
-    idle, job = ["--", "sleep", "infinity"], ["--schedule=2s", "--", "true"]
+    program = options.program.resolve()
+    idle = ["--", "sleep", "infinity"]
+    python = ["--standby", "--", sys.executable, "-c", JOBS]
+    jobs = {
+        "a job every 2 s": ["--schedule=2s", "--", "true"],
+        "that job in Python": [*python, "0"],
+        "and 100 jobs that are not due": [*python, "100"],
+    }
+
     with contextlib.ExitStack() as stack:
-        clusters = {
-            "idle": start(stack, options.program.resolve(), idle),
-            "idle, baseline": start(stack, options.baseline.resolve(), idle),
-        }
+        clusters = {"idle": start(stack, program, idle)}
+        if options.baseline:
+            clusters["idle, baseline"] = start(stack, options.baseline.resolve(), idle)
+
         with contextlib.ExitStack() as inner:
-            busy = {"a job every 2 s": start(inner, options.program.resolve(), job)}
+            busy = {name: start(inner, program, work) for name, work in jobs.items()}
             measure_volume(clusters | busy, options.seconds)
         measure_elections(clusters)
 
