@@ -73,8 +73,8 @@
 //!
 //! [The guide](guide::getting_started) takes you from nothing to a traced, fenced and deployed
 //! service. [The library](guide::library) goes from `Service` down to the state machine, and
-//! [Telemetry](guide::telemetry) explains the trace. The module [`guide`] also has the reference
-//! and the internals.
+//! [Traces](guide::traces) explains the trace. The module [`guide`] also has the reference and the
+//! internals.
 //!
 //! # Features
 //!
@@ -131,21 +131,9 @@
 //!
 //! # The source
 //!
-//! `src` has eight folders, and each imports only from those above it. Public paths omit the folder.
-//!
-//! | folder | job |
-//! |---|---|
-//! | `raft/` | the election, as a state machine without I/O |
-//! | `host/` | the clock, the disk and the log |
-//! | `observe/` | observers, the journal, conditions, reports, gauges and the status |
-//! | `net/` | the `Transport` trait, its implementations and the wire format |
-//! | `telemetry/` | spans and metrics |
-//! | `member/` | the event loop, the leader's work, [`Elector`] and [`Leadership`] |
-//! | `app/` | `Service`, settings, jobs, agents and `TestCluster` |
-//! | `sim/` | the simulator |
-//!
-//! [`guide::architecture`] says where to begin. The code cites rules by letter and number (S3, E5,
-//! D2), which [`properties`] lists with their sources and tests.
+//! [`guide::architecture`] lists the folders of `src`, and says where to begin in each. The code
+//! cites rules by letter and number (S3, E5, D2), which [`properties`] lists with their sources and
+//! tests.
 //!
 //! In comments, "the paper" is *In Search of an Understandable Consensus Algorithm* (Ongaro and
 //! Ousterhout, extended version), and "the dissertation" is *Consensus: Bridging Theory and Practice*

@@ -33,6 +33,10 @@
 //! These clusters have up to nine members, some with witnesses, and their failovers are timed
 //! (V15). All other seeds run a timing without a pause tolerance, on a near network.
 //!
+//! In the tests, half of the seeds run the defaults at steady distances, and half of those also
+//! draw mistakes. A quarter run the manual's other timings, and a quarter the timing without a
+//! tolerance. The adversary runs more of the last kind.
+//!
 //! # Faults
 //!
 //! Each seed of [`swarm`] enables a few of these faults, each with its own random stream:

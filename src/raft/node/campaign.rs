@@ -338,6 +338,8 @@ impl Campaign {
 
     /// When to campaign again after a refusal: at [`Campaign::free_at`], or else after 0.2 to 0.6
     /// round timeouts. A whole election timeout would be too long for a grant that is about to end.
+    ///
+    /// The pause is there because a pre-vote is cheap, but not free. Story: `campaign_retry_pause`.
     pub(super) fn retry_at(&self, common: &mut Common) -> Time {
         let timeout = common.timing.round_timeout();
         let later = common.draw(timeout / 5, timeout * 3 / 5);
@@ -346,6 +348,10 @@ impl Campaign {
 
     /// When a quorum is free to vote, plus this node's succession delay. `None` unless only lease
     /// grants prevent a quorum.
+    ///
+    /// The voters refuse until their grants expire. If this node waited any longer, the next
+    /// successor would campaign first. Stories: `campaign_retry_when_free`,
+    /// `campaign_retry_in_turn`.
     pub(super) fn free_at(&self, common: &mut Common) -> Option<Time> {
         let free_at = self.round.free_at(common.quorum())?;
         Some(free_at.max(common.now) + common.succession_delay())
@@ -354,6 +360,8 @@ impl Campaign {
     /// When to repeat a pre-vote after evidence of the leader's crash, with exponential backoff:
     /// the voters are expected to find the same evidence shortly. `None` without evidence, or if
     /// their lease grants end first.
+    ///
+    /// Story: `campaign_late_evidence`.
     pub(super) fn evidence_retry_at(&self, common: &mut Common) -> Option<Time> {
         common.evidence.as_ref()?;
         let free_at = self.round.free_at(common.quorum())?;

@@ -205,6 +205,8 @@ impl Candidate {
     /// Shortens a candidacy that cannot win. If two candidates each reach a bare quorum, the first
     /// refusal splits the vote and the other voters are unreachable. Waiting for them would cost an
     /// election timeout, while a new pre-vote is free.
+    ///
+    /// Stories: `scenario_51_distant_split_vote`, `campaign_rivals_give_up_together`.
     fn schedule_give_up(&mut self, common: &mut Common) {
         if self.cannot_win(common) && self.give_up_at == Time::NEVER {
             // Rivals are put in order when they lose, and a random wait here would upset that.
@@ -216,6 +218,8 @@ impl Candidate {
 
     /// Whether to wait briefly for the answers that show if a rival has won. They arrive nearly
     /// together, and without them every candidate of a split vote would stand back for a winner.
+    ///
+    /// Story: `scenario_65_split_vote_before_the_last_refusals`.
     fn awaits_last_refusals(&mut self, common: &Common) -> bool {
         let is_unclear = self.campaign.why_lost(common) == (Outcome::Lost, None);
         if !is_unclear || self.rivals.is_empty() || self.campaign.transfer.is_some() {
@@ -282,6 +286,9 @@ impl Candidate {
     }
 
     /// Whether the votes that live members are still writing would complete a quorum.
+    ///
+    /// The candidate then stays in its term, for at most `slow_disk_timeout`, because a new term
+    /// would repeat those writes. Story: `scenario_54_split_vote_on_slow_disks`.
     fn awaits_disks(&self, common: &Common) -> bool {
         let round = &self.campaign.round;
         let open = round.answers().filter(|(_, answer)| answer.is_open());
@@ -295,6 +302,8 @@ impl Candidate {
 
     /// Whether the votes of a transfer may still be on their way. It has no pre-vote that would
     /// have measured the distance, and the former leader waits this long for it.
+    ///
+    /// Story: `scenario_59_transfer_at_unknown_distance`.
     fn may_be_far(&self, common: &Common) -> bool {
         self.campaign.transfer.is_some()
             && self.campaign.round.refused() == 0

@@ -89,6 +89,8 @@ impl PreCandidate {
         self.campaign.record_reply(common, reply);
         if self.campaign.round.contains(reply.id) {
             // A pre-vote waits for no disk, so it measures the distance.
+            // Without a leader, nobody else tells this node. Story:
+            // `campaign_measured_by_pre_vote`.
             common.allow_for(common.now.since(self.campaign.round.started));
 
             if reply.verdict == Verdict::Refused(Reason::NotAMember) {
@@ -152,6 +154,7 @@ impl PreCandidate {
 
             // The voter's candidate may be about to win, and a later term would depose it. The wait
             // is not worth it if it would be a whole election timeout.
+            // Story: `scenario_56_transfer_to_another_region`.
             if reason == Reason::AlreadyVoted && common.config.timing.has_short_rounds() {
                 self.stage = Stage::Pausing { until: common.now + common.time_to_win() };
                 return Some(Next::Stay);
@@ -215,6 +218,8 @@ impl PreCandidate {
 
     /// Ends the round as soon as the lease grants that prevent a quorum have expired. At a distance
     /// it would otherwise wait several round trips for the lost leader's answer.
+    ///
+    /// Story: `scenario_62_distant_voter_is_bound_longer`.
     fn shorten_distant_round(&mut self, common: &Common) {
         if let Stage::Asking { until } = &mut self.stage
             && !common.known_distance().is_zero()
@@ -238,6 +243,7 @@ impl PreCandidate {
 
         // V3: so many voters hold a newer record without this node that it must have been removed.
         // It stops campaigning until a leader contacts it, and the others elect without it.
+        // Story: `scenario_31_removed_while_away`.
         if common.voters() - self.excluded_by() < common.quorum() {
             let _ = self.end(common, outcome, None);
             return Next::Wait(Wait::for_leader(Trigger::Startup));
@@ -256,6 +262,8 @@ impl PreCandidate {
     ///
     /// Distant nodes that all keep asking a voter with a slow write would split the vote when it
     /// ends. So only the one whose turn it is keeps asking.
+    ///
+    /// Stories: `campaign_removed_member`, `campaign_first_turn`.
     fn earliest_retry(&self, common: &mut Common) -> Time {
         let awaits_write = self.campaign.round.refused_for(Reason::StorageStalled) > 0;
         if awaits_write && !common.known_distance().is_zero() && !common.has_first_turn() {

@@ -175,6 +175,7 @@ impl Node {
         }
 
         // The leader is known to be gone, so there is no need to wait for the election timeout.
+        // Story: `rule_resign`.
         if common.leader.is_none() && term >= common.hard.term {
             let at = common.next_campaign_time(common.timing.round_timeout() / 2);
             if let Role::Follower(follower) = &mut self.role {

@@ -78,6 +78,9 @@ impl Role {
     }
 
     /// Updates the role after this node has voted for another candidate.
+    ///
+    /// The candidate needs time to win, so the election timeout begins again. Test:
+    /// `tests/protocol/paper/elections.rs`.
     pub(super) fn grant_vote(&mut self, common: &mut Common) -> Next {
         match self {
             // §5.2: granting a vote resets the election timeout.

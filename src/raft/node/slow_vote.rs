@@ -34,6 +34,8 @@ impl Common {
     /// Starts to time the vote that was just cast.
     pub(super) fn time_vote(&mut self) {
         // A vote that queues behind an earlier one has been waiting as long as that one.
+        // Otherwise fast rivals could raise the term without end. Test:
+        // `tests/protocol/rules/slow_votes.rs`.
         let slow_at = match self.unfinished_vote() {
             Some(earlier) => earlier.slow_at,
             None => self.now + self.slow_write(),
@@ -58,6 +60,8 @@ impl Common {
     /// Returns whether to refuse this pre-vote for a later term: during a slow vote's write, and
     /// briefly after it. If the sender is the candidate that got the vote, it has
     /// stopped waiting for it, so the vote is marked as abandoned.
+    ///
+    /// Stories: `campaign_slow_voter_refuses`, `campaign_slow_vote_grace`.
     pub(super) fn defers_pre_vote(&mut self, request: &PendingRequest) -> bool {
         self.time_pending_record();
         let Some(vote) = &mut self.vote_write else { return false };
@@ -82,6 +86,7 @@ impl Common {
 
         // Other voters may finish a little later. At a distance, a pre-vote that is granted just
         // before that would depose their candidate when it has won.
+        // Story: `campaign_distant_grace`.
         if self.known_distance().is_zero() {
             return self.time_to_win();
         }
@@ -102,6 +107,7 @@ impl Common {
         let is_abandoned = vote.is_abandoned;
 
         // After a split vote, the rival that goes first may be between two pre-votes.
+        // A campaign now would depose it. Story: `campaign_slow_rival_yields`.
         if let Some(delay) = self.yielded_for() {
             let wait = self.election_timeout(Trigger::ElectionTimeout);
             return Some(Wait { until: wait.until + delay, ..wait });
@@ -109,6 +115,7 @@ impl Common {
 
         // If no other candidate waits for the vote, campaign after a short random delay. Otherwise
         // give the candidate a whole election timeout to win.
+        // Stories: `campaign_slow_rivals_go_on`, `campaign_slow_vote_arrives`.
         let is_own = self.hard.voted_for.as_ref() == Some(&self.config.node);
         if is_abandoned || is_own {
             return Some(Wait::until(Trigger::ElectionTimeout, self.now + self.random_slot()));
@@ -119,6 +126,8 @@ impl Common {
     /// Treats the write of a record like that of a vote, on a node that wants to lead. The node
     /// cannot campaign during that write. A member without work that won meanwhile would have to
     /// hand over, which costs two more writes.
+    ///
+    /// Story: `campaign_slow_record`.
     fn time_pending_record(&mut self) {
         let Some(in_flight) = &self.storage.in_flight else { return };
         let is_contender = self.leader.is_none() && self.wants_to_lead.is_willing();
@@ -141,6 +150,8 @@ impl Common {
     }
 
     /// The time after which a write counts as slow. Distance does not lengthen it.
+    ///
+    /// Otherwise the voter would time out first. Story: `scenario_57_distant_slow_vote`.
     fn slow_write(&self) -> Duration {
         self.timing.round_timeout().min(self.config.timing.round_timeout())
     }

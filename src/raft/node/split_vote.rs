@@ -42,7 +42,9 @@ impl Rivals {
         took: Duration,
         may_have_lost: bool,
     ) -> Duration {
-        // A rival cannot see these reasons, and may wait one place for this node. So wait two.
+        // A node without work would only hand over, and one that may have lost would depose the
+        // winner. A rival cannot see these reasons, and may wait one place for this node. So wait
+        // two. Stories: `campaign_unwilling_rival`, `campaign_rival_may_have_won`.
         let stands_back = may_have_lost || !common.wants_to_lead.is_willing();
         let place = self.ahead_of(common) + if stands_back { 2 } else { 0 };
 
@@ -54,6 +56,7 @@ impl Rivals {
 
         // If the vote splits again, the rivals disagree on the order.
         // Chance separates them then, in a range that grows with each split.
+        // Story: `campaign_rivals_disagree`.
         let spread = step.saturating_mul(common.history.splits).min(election_timeout);
         common.history.splits += 1;
         delay.min(election_timeout * 2) + common.draw(Duration::ZERO, spread)
@@ -61,6 +64,8 @@ impl Rivals {
 
     /// The number of rivals that retry before this node. Two candidates that cannot reach each
     /// other both lack the other's priority, so both go by name.
+    ///
+    /// Story: `scenario_52_split_vote_with_priorities`.
     fn ahead_of(&self, common: &Common) -> usize {
         let own = common.identity.priority;
         let is_ahead = |(rival, priority): &&(NodeId, Option<u8>)| {

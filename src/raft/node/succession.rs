@@ -1,6 +1,4 @@
 //! Whether a node may campaign, and the delays that keep campaigns apart. Each role applies them.
-//! "When a member campaigns" in `docs/internals/protocol.md` lists every rule, with its reason, its
-//! file and its story. A bare `Node` lacks the rules under "In the driver".
 //!
 //! Each heartbeat gives every member a rank. When the leader is gone, rank 0 campaigns at once and
 //! each further rank one slot later, so that votes seldom split. Without a rank the slot is random.
@@ -13,6 +11,31 @@
 //! A new cluster has no ranks yet. If its members run several groups, each has a place in every
 //! group's order of first campaigns. That order rotates from group to group, to spread the leaders
 //! (`member/driver/policy/spread.rs`).
+//!
+//! # The rules of a campaign
+//!
+//! These rules decide how soon an election ends, and in how many terms. Safety depends on none of
+//! them. Each is a comment beside its code, with its reason and its *story*: a script in
+//! `tests/stories/` that fails without the rule. Where a script cannot show a rule, the comment
+//! names a Rust test. A new rule needs such a comment and such a story.
+//!
+//! | rules for | are in |
+//! |---|---|
+//! | starting a campaign, and holding back | this file, `follower`, `receive`, `role`, `vote` |
+//! | a retry after a refusal | `campaign`, `pre_candidate` |
+//! | a split vote | `candidate`, `split_vote` |
+//! | slow disks | `candidate`, `slow_vote` |
+//! | distant members | `leader/distance`, `timing`, and each use of `known_distance` |
+//!
+//! Two rules for a former leader are in `node.rs`:
+//! - It campaigns at once after a failed handover, and after failed work that no other member can
+//!   run. Otherwise a member without work may win, only to hand back. Story:
+//!   `campaign_failed_handover`. Test: `tests/integration/tests/testing/lifecycle.rs`.
+//! - If it could not commit, it waits twice the longest election timeout. With the newest record,
+//!   it would win again. Test: `tests/elector/stalled_commits.rs`.
+//!
+//! Three more rules are in the driver, so a bare `Node` lacks them. "When a member campaigns" in
+//! `docs/internals/protocol.md` lists those.
 
 use std::time::Duration;
 
@@ -87,6 +110,10 @@ impl Common {
 
     /// A temporary reason not to campaign: earlier work still runs, so that a leader could start
     /// none, or the disk is stalled, so that the node could not persist its own vote.
+    ///
+    /// A slow vote that is still being written counts as a stalled disk. Stories:
+    /// `campaign_stalled_disk`, `campaign_slow_voter_waits`. Test:
+    /// `tests/protocol/rules/contention.rs`.
     pub(super) fn obstacle(&self) -> Option<Reason> {
         match self.willingness() {
             Willingness::WorkRunning => Some(Reason::WorkRunning),
@@ -108,9 +135,12 @@ impl Common {
 impl Common {
     /// Paper §5.2: a fresh random election timeout for each wait. It also outlasts the restart
     /// quarantine (E3).
+    ///
+    /// Without ranks, only chance keeps the campaigns apart. Story: `campaign_random_timeout`.
     pub(super) fn election_timeout(&mut self, trigger: Trigger) -> Wait {
         let mut timeout = self.draw_election_timeout();
         // The range of that draw is too narrow to keep distant members apart.
+        // Story: `campaign_distant_timeouts`.
         if !self.known_distance().is_zero() {
             timeout += self.timing.succession_slot * self.place_by_name();
         }
@@ -123,6 +153,8 @@ impl Common {
 
     /// Schedules the first campaign of a newly admitted disk. A new cluster has no ranks yet, so
     /// its members campaign in the order of their names, a slot apart.
+    ///
+    /// Story: `rule_first_start`.
     pub(super) fn first_campaign(&mut self) -> Wait {
         // `votes_above` is the term in which the disk was admitted: 0 at the bootstrap.
         let is_new_cluster = self.storage.durable.votes_above == Some(Term(0));
@@ -144,6 +176,9 @@ impl Common {
     }
 
     /// Schedules the first campaign of one of several groups, whose orders differ.
+    ///
+    /// The leaders then spread without a restart of any work. Test:
+    /// `tests/elector/spread/first_start.rs`.
     fn first_campaign_in_place(&self, place: usize) -> Wait {
         // A volatile node cannot tell a first start from a restart, so it has a quarantine.
         let earliest = self.now.max(self.promises.quarantine_until());
@@ -179,6 +214,9 @@ impl Common {
     }
 
     /// A random slot after the quarantine, so that nodes that restart together do not collide.
+    ///
+    /// No campaign starts within the quarantine, because the node would refuse its own vote.
+    /// Stories: `campaign_quarantine`, `campaign_restart_together`.
     fn after_quarantine(&mut self) -> Time {
         let until = self.promises.quarantine_until();
         if until <= self.now {
@@ -203,6 +241,9 @@ impl Common {
     /// The extra delay of an unwilling node, which lets willing ones campaign first: a round
     /// timeout for the first attempt, and one slot per voter for later ones. Distance adds at most
     /// two round trips, since this node may be the only one that can win.
+    ///
+    /// A willing winner needs no handover. Stories: `campaign_unwilling`,
+    /// `campaign_unwilling_retry`, `scenario_60_only_a_distant_witness_can_win`.
     pub(super) fn unwilling_delay(&self) -> Duration {
         if self.wants_to_lead.is_willing() {
             return Duration::ZERO;
@@ -228,6 +269,8 @@ impl Common {
     }
 
     /// This node's rank. It is valid only in the term of the leader that assigned it.
+    ///
+    /// A later leader may have given other ranks. Story: `campaign_rank_expires`.
     fn rank(&self) -> Option<u8> {
         let lost = self.history.lost.as_ref()?;
         if lost.term == self.hard.term { self.history.rank } else { None }

@@ -62,6 +62,8 @@ impl Common {
 
     /// Drops a faster timing before a campaign. Votes wait for disk writes, which the heartbeats
     /// that justified that timing did not measure.
+    ///
+    /// Story: `campaign_configured_timing`.
     pub(super) fn restore_configured_timing(&mut self) {
         if self.timing.heartbeat < self.config.timing.heartbeat {
             self.use_own_timing_at(self.known_distance());
@@ -83,6 +85,9 @@ impl Common {
 
     /// The timeout for the votes of this attempt. It doubles with each attempt, up to an election
     /// timeout, to allow for slow links.
+    ///
+    /// No reply may have arrived in time to measure the distance. Story:
+    /// `campaign_longer_attempts`.
     pub(super) fn attempt_timeout(&self) -> Duration {
         let earlier = u32::try_from(self.history.attempts.saturating_sub(1)).unwrap_or(u32::MAX);
         let doubled = self.timing.round_timeout().saturating_mul(2_u32.saturating_pow(earlier));

@@ -229,6 +229,7 @@ impl Node {
         // V1: once the vote is durable, repeated requests do not reset the election timeout.
         // Otherwise one candidate could keep all others from leading. A node without work is the
         // exception: if it won, it would only hand over to the same slow candidate again.
+        // Test: `tests/protocol/rules/learning.rs`.
         let durable = &common.storage.durable;
         let is_durable =
             durable.term == common.hard.term && durable.voted_for == common.hard.voted_for;

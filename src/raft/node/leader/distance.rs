@@ -46,6 +46,9 @@ impl RoundTrip {
 
 impl Leader {
     /// Adapts the timing to the farthest follower that is in contact, which may be about to vote.
+    ///
+    /// Slots and rounds grow with the round trip, because each must cover a request. Story:
+    /// `campaign_measured_by_leader`.
     pub(super) fn follow_distance(&self, common: &mut Common) {
         let in_contact = self.followers.iter().filter(|it| it.promised_until > common.now);
         let Some(farthest) = in_contact.filter_map(|it| it.round_trip.get()).max() else { return };
