@@ -40,6 +40,15 @@ use observed::WatchedNode;
 /// Every measurement has the cluster and the node as attributes, and also the group unless it
 /// measures the whole driver. Terms, elections and incarnations are never attributes, because their
 /// cardinality is unbounded.
+///
+/// With more than 33 groups, most series appear only when they first count something. These are
+/// `raft.elections`, `raft.votes`, `raft.leadership.ends`, `raft.handovers`, `raft.alarms`, the
+/// failures in `raft.heartbeats`, and the states in `raft.work.status`.
+///
+/// If you feed events to a `Metrics` yourself, for example from a closure or a `Node`, it does not
+/// know the number of groups, and creates every series at zero. With many groups, pass it to
+/// `observer` directly, or raise your provider's cardinality limit. Members that share a provider
+/// share that limit. The built-in exporter and `/metrics` allow 32 series for each group.
 #[derive(Debug, Clone, Default)]
 pub struct Metrics {
     shared: Arc<Shared>,

@@ -32,6 +32,9 @@ use super::{ElectionSampler, stamp};
 /// has returned and its leadership is over. A root span that you move to another task before it is
 /// first entered may not be recognized: call `span.in_scope(|| ())` before you move it.
 ///
+/// An exporter does not say whether its error is temporary. So a span is dropped only if it keeps
+/// failing while others get through.
+///
 /// The exporter runs on a thread of its own, and may use a blocking or an asynchronous client. Add
 /// a resource, limits or further processors to the builder, but no other sampler or id generator.
 /// Shut the provider down after the elector, to export the last spans.
@@ -49,6 +52,17 @@ use super::{ElectionSampler, stamp};
 /// opentelemetry::global::set_tracer_provider(provider.clone());
 /// # }
 /// ```
+///
+/// # Log lines of the work
+///
+/// A log line inside the work gets its job, member and fence from a `tracing` span of the target
+/// `hustings::work`, which is named `attempt` or `work`. If your subscriber has an OpenTelemetry
+/// layer, that span needs this provider, or one with an [`ElectionSampler`]. Any other provider
+/// would export the span, so hustings leaves it out.
+///
+/// hustings cannot see a layer of another OpenTelemetry release. On Linux, it assumes one if the
+/// SDK's batch processor runs, and leaves the span `attempt` out. Elsewhere, or with another
+/// processor, exclude `hustings::work` in that layer's filter.
 ///
 /// # Panics
 /// If the system cannot start a thread, as the SDK's batch processor does.

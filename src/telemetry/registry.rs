@@ -1,6 +1,6 @@
 //! Tables of every span, span event, link, attribute and metric. The instruments take their names
 //! and units from here, tests compare the tables with the exported telemetry and the sources, and
-//! `registry.md` is generated from them.
+//! `docs/registry.md` is generated from them.
 
 mod attributes;
 mod events;

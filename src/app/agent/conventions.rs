@@ -1,6 +1,6 @@
 //! Every span, event, metric and attribute of agents, and the convention that defines its name. A
 //! test compares these tables with the exported telemetry, and `conventions.md` is generated from
-//! them.
+//! them and from `conventions/other_libraries.md`.
 
 pub(super) mod metrics;
 
@@ -308,6 +308,9 @@ pub fn page() -> String {
     for Attribute { name, origin, says } in ATTRIBUTES {
         let _ = writeln!(page, "| `{name}` | {} | {says} |", origin.label());
     }
+
+    page.push('\n');
+    page.push_str(include_str!("conventions/other_libraries.md"));
     page
 }
 

@@ -203,10 +203,15 @@ pub struct Exporter {
 /// `OTEL_*_LIMIT`, `OTEL_TRACES_SAMPLER`, `OTEL_METRIC_EXPORT_INTERVAL` (10 s if unset) and
 /// `OTEL_EXPORTER_OTLP_METRICS_TEMPORALITY_PREFERENCE`. Empty variables count as unset, and
 /// keywords are case-insensitive. The result is logged, and returned by [`Exporter::resolved`].
-/// Any other variable of the OpenTelemetry specification, such as `OTEL_CONFIG_FILE`, is a warning.
+/// Any other variable of the OpenTelemetry specification, such as `OTEL_CONFIG_FILE`, is a warning,
+/// unless it is about logs. A `Service` with its own tracer provider gives no such warning.
 ///
 /// OTLP over HTTP follows `HTTP_PROXY`, `HTTPS_PROXY`, `ALL_PROXY` and `NO_PROXY`. OTLP over gRPC
-/// connects directly, and warns if a proxy is set for the collector.
+/// connects directly, and warns if a proxy is set for the collector. The variables may be in upper
+/// or lower case, and SOCKS is not supported. An entry of `NO_PROXY` is a name, `.domain`,
+/// `*.domain` or an address, each with or without a port. It can also be a network such as
+/// `10.0.0.0/8`, or `*`. A collector on loopback is reached directly, unless an HTTP proxy is on
+/// loopback too.
 ///
 /// The default protocol is `http/protobuf` if the endpoint has the port 4318, or a path on any port
 /// but 4317. Otherwise it is `grpc`.
@@ -218,17 +223,58 @@ pub struct Exporter {
 /// `https` addresses need the feature `otlp-tls`. Without `OTEL_EXPORTER_OTLP_CERTIFICATE` the
 /// system's certificates are trusted, as they are now. The files of the CA, the client certificate
 /// and its key are read here, and again for each new connection. If they cannot be used then, the
-/// exporter logs a warning and keeps the previous ones.
+/// exporter logs a warning and keeps the previous ones. An open connection stays open until an
+/// export fails.
 ///
 /// Installs the global providers of the exported signals, the propagators and a `tracing`
 /// subscriber, unless one exists or [`Init::without_subscriber`] was called. The subscriber exports
 /// the application's spans, but not the exporter's own. It logs to standard error as `RUST_LOG`
 /// selects, by default WARN and ERROR. [`Exporter::spans_for`] gives each node its own provider.
 ///
+/// # A collector that fails
+///
 /// An unreachable or slow collector never blocks the application. Spans wait in a queue of 8 MiB
-/// and are retried. When it is full, heartbeats and the application's spans are dropped first, then
-/// tasks and model calls, then `raft.alive` and `raft.job`, and elections last. Delta metrics are
-/// retried too. Every loss is logged, and counted in `raft.telemetry.dropped`.
+/// and are retried. Delta metrics are retried too. Every loss is logged, and counted in
+/// `raft.telemetry.dropped`. A full queue drops spans in this order:
+///
+/// 1. heartbeats and the application's spans
+/// 2. tasks, agents and model calls
+/// 3. `raft.alive` and `raft.job`
+/// 4. the other `raft.*` spans
+/// 5. the traces of elections
+///
+/// After a failed export, the exporter looks the collector's name up again, and opens a new
+/// connection. So it leaves a load balancer without backends as soon as the name leads elsewhere.
+///
+/// The message of a failure names the protocol, and the proxy if one was used. It shows the
+/// endpoint's path as `/***` unless that consists of OTLP's own segments, because some vendors put
+/// a token there.
+///
+/// A proxy in front of the collector may answer with its own error page. The exporter then acts on
+/// the HTTP status, over gRPC as over HTTP:
+///
+/// | HTTP status | the exporter |
+/// |---|---|
+/// | 408, 429, 502, 503, 504 | Retries, and waits as `Retry-After` asks, up to ten minutes. |
+/// | 413 | Sends spans again in smaller batches. It drops metrics, and a span that is too large. |
+/// | 404, 405, 501 | Drops the data. For metrics, this counts as a refusal (see below). |
+/// | any other error | Drops the data, and logs the status. |
+///
+/// Over gRPC, an error in the header `grpc-status` overrides the HTTP status. For example, the
+/// exporter drops the data after 503 with `INVALID_ARGUMENT`. It does retry after 429 with
+/// `RESOURCE_EXHAUSTED`.
+///
+/// # A collector that takes only traces
+///
+/// Jaeger and Tempo accept no metrics. So after the endpoint has refused metrics twice, they are
+/// sent only every ten minutes. A refusal is HTTP 404, 405 or 501, or gRPC `UNIMPLEMENTED`. The
+/// change is logged once, under `RUST_LOG=hustings=info`. Metrics keep their usual interval in
+/// three cases:
+///
+/// - The endpoint refuses spans too, which the exporter tests with an empty export. It then assumes
+///   an outage, because a proxy that has lost its collector may refuse everything.
+/// - The endpoint has accepted metrics in the last ten minutes.
+/// - Traces or metrics have an endpoint of their own.
 ///
 /// # Errors
 /// [`InitError`]; nothing was installed.

@@ -8,7 +8,7 @@ use super::{
     SPANS, Type, log_lines,
 };
 
-/// Returns a Markdown reference of all spans, attributes and metrics: the text of `registry.md`.
+/// Returns a Markdown reference of all spans, attributes and metrics: `docs/registry.md`.
 #[must_use]
 pub fn page() -> String {
     let mut page = String::from(

@@ -4,6 +4,23 @@
 //! The caller may still be waiting, if it has no quorum without this member. It then goes on with
 //! its next request. So the answers are deferred for a moment. If a timely request of their trace
 //! arrives, they join that trace. Otherwise they get their own, under `raft.late_answers`.
+//! Old heartbeats and handover requests are treated like votes.
+//!
+//! A request is late if this member has just resumed from a pause, and the request was sent more
+//! than one round timeout before that. Its age comes from the two members' wall clocks. If those
+//! differ, an answer just after a pause can land in the wrong one of the two traces. Nothing else
+//! depends on the age.
+//!
+//! The answers are deferred for 100 ms. If a slow link or disk delays the caller's next request
+//! for longer, its request has `raft.vote.granted` but no child, because the answer is under
+//! `raft.late_answers`.
+//!
+//! In three cases a late answer remains the child of its `unanswered` request:
+//! - The network delivered the request late, as when a partition ends. This member was awake, so
+//!   the old request looks like one from a member whose clock is behind.
+//! - A follower was frozen for less than about half an election timeout. It notices a pause only by
+//!   missing a deadline.
+//! - This member froze while it stored its vote. It had read the request in time.
 
 use std::time::Duration;
 

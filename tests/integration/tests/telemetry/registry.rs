@@ -218,7 +218,7 @@ fn read_names(path: &Path, mentioned: &mut BTreeSet<String>) {
 /// `HUSTINGS_REWRITE=1 cargo test -p hustings-integration --test telemetry registry` writes the page.
 #[test]
 fn the_registry_page_is_up_to_date() {
-    let path = crate::support::root().join("src/telemetry/registry.md");
+    let path = crate::support::root().join("docs/registry.md");
     let page = registry::page();
     if std::env::var_os("HUSTINGS_REWRITE").is_some_and(|value| value == "1") {
         std::fs::write(&path, &page).expect("the page is written");

@@ -27,7 +27,7 @@ pub(crate) fn all() -> Vec<Query> {
 
 /// The cells of the guide's table of searches: a question, and what to type.
 fn searches(column: usize) -> impl Iterator<Item = (String, String)> {
-    let guide = crate::support::root().join("docs/telemetry.md");
+    let guide = crate::support::root().join("docs/traces.md");
     let guide = fs::read_to_string(guide).expect("the guide");
     let (_, table) = guide.split_once("## Searches").expect("its searches");
     let (table, _) = table.split_once("\n## ").expect("another part");
