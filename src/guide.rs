@@ -1,11 +1,7 @@
 //! The manual. Begin with the guide, [`getting_started`]. Each other module is a page of the
 //! reference or of the internals.
 //!
-//! Two more pages are reference: [what each `WARN` line means][conditions], and
-//! [the protocol's rules][properties] by letter and number.
-//!
-//! [conditions]: crate::observer::condition
-//! [properties]: crate::properties
+//! [The protocol's rules](crate::properties) are listed by letter and number.
 
 /// Declares each module with its files in `docs/` as its documentation.
 ///
@@ -33,13 +29,12 @@ pages! {
         "guide/8-releases.md",
         "guide/9-incidents.md";
 
+    concepts: "concepts.md";
     #[cfg_attr(doctest, cfg(feature = "service"))]
     library: "library.md";
     #[cfg(not(doctest))] // Likewise.
     service: "embedding.md";
     requests: "requests.md";
-    #[cfg_attr(doctest, cfg(feature = "otlp"))]
-    transports: "transports.md";
     schedules: "jobs.md";
     timing: "timing.md";
     work: "work.md";
@@ -47,7 +42,6 @@ pages! {
     run: "run.md";
     python: "python.md";
     fences: "fences.md";
-    socket: "socket.md", "internals/lease-protocol.md";
     http: "http.md";
     guarantees: "guarantees.md";
     operations: "operations.md";
@@ -55,23 +49,24 @@ pages! {
     platforms: "platforms.md";
     encryption: "security.md";
     recovery: "recovery.md";
+    traces: "traces.md";
     telemetry: "telemetry.md";
+    telemetry_reference: "registry.md";
     alerts: "alerts.md";
+    conditions: "conditions.md";
     forensics: "incidents.md";
     #[cfg_attr(doctest, cfg(feature = "agent"))]
     agents: "agents.md";
     cli: "cli.md";
-    glossary: "glossary.md", "internals/vocabulary.md";
+    limits: "limits.md";
 
     architecture: "internals/architecture.md";
-    design: "internals/protocol.md", "internals/fence.md";
+    design: "internals/protocol.md";
+    socket: "internals/lease-protocol.md";
     formats: "internals/formats.md";
     performance: "internals/performance.md";
     contributing: "internals/contributing.md";
 }
-
-#[doc = include_str!("telemetry/registry.md")]
-pub mod telemetry_reference {}
 
 #[doc = include_str!("app/agent/conventions.md")]
 pub mod agent_reference {}

@@ -53,6 +53,7 @@ def check_python(folder: Path, arguments: list[str]) -> int:
 
 def check_node(folder: Path, arguments: list[str]) -> int:
     examples = write_examples(folder, NODE)
+    examples.append((ROOT / "examples/children/children.mjs").copy_into(folder))
 
     # The examples see the declarations that a user installs. They are built apart from `dist`,
     # which the package's tests may be writing.

@@ -203,7 +203,7 @@ impl Service {
     ///
     /// | the work | result |
     /// |---|---|
-    /// | returns an error, or panics | It has [failed](crate::guide::work#failures), and starts again on the next member. [Beside a second task](crate::guide::work#failures-beside-a-second-task), it stays on this one. |
+    /// | returns an error, or panics | It has [failed](crate::guide::work#failures), and starts again on the next member. [Beside a second task](crate::Elector::while_leader), it stays on this one. |
     /// | returns `Ok` | It runs again only under the next leadership. The member raises `leads_without_work`. |
     /// | returns [`GiveUp`](crate::GiveUp) | It moves, and does not start again in this process. The member raises `work_absent`. |
     ///

@@ -36,7 +36,7 @@ pub use readiness::Unready;
 /// Carries requests between members. One transport serves every election group of a process.
 ///
 /// For a protocol of your own, use [`ByteTransport`]. Another implementation carries only the
-/// request and its context, so members [learn less](crate::guide::transports) about each other.
+/// request and its context, so members [learn less](crate::guide::library#your-own-transport) about each other.
 ///
 /// **Contract** (checked by [`contract`]):
 /// - A call ends by its deadline, whatever the peer does.

@@ -8,7 +8,7 @@
 //! | to read about | look into |
 //! |---|---|
 //! | elections and voting | `follower`, `pre_candidate`, `candidate`, `campaign`, `vote` |
-//! | when a member campaigns | the table in `docs/internals/protocol.md`, then `succession` |
+//! | when a member campaigns | `succession` |
 //! | what a leader does | `leader` and the files beside it |
 //! | what must be on disk before it counts | `persistence` |
 //! | elections on slow disks | `candidate`, `slow_vote` |

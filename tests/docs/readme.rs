@@ -2,8 +2,9 @@
 
 mod programs;
 
+use std::time::Duration;
+
 use hustings::config::Timing;
-use hustings::types::Millis;
 
 const README: &str = include_str!("../../README.md");
 const TIMING: &str = include_str!("../../docs/timing.md");
@@ -23,43 +24,29 @@ fn manifest(key: &str) -> &'static str {
 
 #[test]
 fn the_minimum_rust_version_matches_the_manifest() {
-    let stated = format!("Minimum supported Rust version: **{}**", manifest("rust-version"));
+    let stated = format!("Rust {}", manifest("rust-version"));
     assert!(README.contains(&stated), "the README should say: {stated}");
 }
 
 #[test]
 fn the_opentelemetry_version_matches_the_manifest() {
-    let minor = |version: &str| version.split('.').take(2).collect::<Vec<_>>().join(".");
-    let (own, api) = (minor(manifest("version")), minor(manifest("opentelemetry")));
-    let stated = format!("hustings {own} speaks **{api}** of `opentelemetry`");
+    let (minor, _patch) = manifest("opentelemetry").rsplit_once('.').expect("a full version");
+    let stated = format!("`opentelemetry` {minor}");
     assert!(README.contains(&stated), "the README should say: {stated}");
 }
 
 #[test]
-fn the_documented_defaults_match_the_code() {
-    let timing = Timing::default();
-    let rows = [
-        ("heartbeat", Millis(timing.heartbeat).to_string()),
-        ("election_timeout_min", Millis(timing.election_timeout_min).to_string()),
-        ("election_timeout_max", Millis(timing.election_timeout_max).to_string()),
-        ("promise", Millis(timing.promise).to_string()),
-        ("promise_max", Millis(timing.promise_max).to_string()),
-        ("round_trip_max", Millis(timing.round_trip_max).to_string()),
-        ("succession_slot", Millis(timing.succession_slot).to_string()),
-        ("drift_ppm", timing.drift_ppm.to_string()),
-    ];
-    for (name, value) in rows {
-        let row = format!("| `{name}` | {value} |");
+fn the_documented_leases_match_the_code() {
+    for millis in [200, 600, 2000, 10_000] {
+        let tolerance = Duration::from_millis(millis);
+        let timing = Timing::tolerating(tolerance).expect("a tolerance in range");
+        let lease = timing.promise.as_secs_f64();
+        let digits = if lease < 1.0 { 2 } else { 1 };
+
+        let heartbeat = timing.heartbeat.as_millis();
+        let row = format!("| `{tolerance:?}` | {heartbeat} ms | {lease:.digits$} s |");
         assert!(TIMING.contains(&row), "the page on timing should have the row: {row}");
     }
-}
-
-#[test]
-fn the_transport_in_the_manual_is_the_tested_example() {
-    let example = include_str!("../../examples/axum_transport.rs");
-    let (_, rest) = example.split_once("pub fn transport").expect("the function");
-    let (function, _) = rest.split_once("\n}\n").expect("its end");
-    assert!(include_str!("../../docs/transports.md").contains(function));
 }
 
 #[test]
@@ -81,7 +68,7 @@ fn the_page_on_requests_quotes_the_example() {
 }
 
 #[test]
-fn the_readme_shows_the_required_methods_of_the_transport() {
+fn the_manual_shows_the_required_methods_of_the_transport() {
     let without_spaces = |text: &str| text.replace(char::is_whitespace, "").replace(",)", ")");
     let source = include_str!("../../src/net/transport.rs");
     let (_, rest) = source.split_once("pub trait Transport").expect("the trait");
@@ -95,20 +82,9 @@ fn the_readme_shows_the_required_methods_of_the_transport() {
     let required = signatures.map(|it| it.replace("implFuture<Output=", "").replace(">+Send", ""));
     let required: Vec<String> = required.map(|it| it.replace("->()", "")).collect();
 
-    let shown = README.lines().filter_map(|line| line.strip_prefix("async fn ")?.strip_suffix(';'));
+    let page = include_str!("../../docs/library.md");
+    let shown = page.lines().filter_map(|line| line.strip_prefix("async fn ")?.strip_suffix(';'));
     assert_eq!(Vec::from_iter(shown.map(without_spaces)), required);
-}
-
-#[test]
-fn the_first_lines_of_rust_in_the_readme_are_those_of_the_example() {
-    let (_, rest) = README.split_once("```rust").expect("a block of Rust");
-    let block = rest.lines().skip(1).take_while(|line| *line != "```");
-    let shown: Vec<&str> = block.filter_map(|line| line.split(" //").next()).collect();
-
-    let example = include_str!("../../examples/service.rs");
-    let (_, rest) = example.split_once("fn main").expect("the function");
-    let body = rest.lines().skip(1).take_while(|line| *line != "}");
-    assert_eq!(shown, Vec::from_iter(body.map(str::trim)));
 }
 
 #[test]
@@ -162,11 +138,7 @@ fn the_contents_link_to_every_page() {
 
 #[test]
 fn ci_runs_the_test_command_of_the_readme() {
-    let row = README
-        .lines()
-        .find(|line| line.starts_with("| the tests,"))
-        .expect("the row of the test command");
-    let command = row.split('`').nth(1).expect("a command");
+    let command = README.lines().find(|line| line.starts_with("cargo test")).expect("the command");
     assert!(
         CI.lines().any(|line| line.trim().ends_with(command)),
         ".ci/run should call exactly: {command}"

@@ -1,6 +1,6 @@
 //! Compares exported spans with the events that an independent observer recorded.
 //!
-//! It excuses only what docs/telemetry.md does: the last moments and the open requests of a killed
+//! It excuses only what docs/traces.md does: the last moments and the open requests of a killed
 //! process, routine commits of the job table, late replies, and pre-votes beyond the rate limit. A
 //! leader's request may lack its context, but its transitions must then link to that leader's
 //! election.

@@ -181,7 +181,7 @@ impl Elector {
     /// failures repeat. Work that should not begin again returns [`GiveUp`]; work that returns `Ok`
     /// has finished. In both cases this member leaves and stops voting. It also leaves before a
     /// panic of the work continues in the caller. A member that runs other groups goes on listing
-    /// this one with that panic: see [Embedding](crate::guide::service#survive-a-panic-in-one-group).
+    /// this one with that panic: see [Embedding](crate::guide::service#elect-several-leaders-in-one-process).
     ///
     /// # Errors
     /// [`LeadError::Work`] with the error inside of [`GiveUp`]; [`LeadError::Stopped`] if the

@@ -28,7 +28,7 @@ type SendFn = dyn Fn(Recipient, Bytes) -> Boxed<'static, Result<Bytes, SendError
 ///
 /// You supply a function that sends opaque bytes to a member and returns its answer, and pass
 /// received bytes to [`ByteTransport::receive`]. Give one clone to the builder, and one to your
-/// server. [The guide](crate::guide::transports) has an example.
+/// server. [The guide](crate::guide::library#your-own-transport) has an example.
 ///
 /// To change over from your own [`Transport`] with another encoding than [`wire`],
 /// first deploy a release that also receives bytes, with `wire::decode_request` and

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use super::{files, none, root, shown};
 
-const GLOSSARY: &str = "docs/glossary.md";
+const TRACES: &str = "docs/traces.md";
 /// The link definitions that point the guide to API items in rustdoc. Each page's own definitions
 /// point to files instead.
 const LINKS: &str = "src/guide/links.md";
@@ -23,10 +23,10 @@ fn links_of_the_guide_lead_to_the_api_too() {
 }
 
 #[test]
-fn the_glossary_s_reasons_are_those_of_the_code() {
+fn the_reasons_for_a_refused_vote_are_those_of_the_code() {
     let code = read("src/raft/message.rs");
-    let reasons = rows(&read(GLOSSARY), "# Reasons");
-    assert!(!reasons.is_empty(), "{GLOSSARY} lists reasons");
+    let reasons = rows(&read(TRACES), "# Why a vote is refused");
+    assert!(!reasons.is_empty(), "{TRACES} lists reasons");
     none(reasons.iter().filter_map(|row| {
         let reason = row[0].trim_matches('`');
         (!code.contains(&format!("\"{reason}\""))).then(|| format!("no reason is called {reason}"))

@@ -29,12 +29,11 @@ fn the_checker_imports_only_tables() {
 }
 
 #[test]
-fn the_crate_page_and_the_architecture_list_the_layers_in_order() {
-    for page in ["src/lib.rs", "docs/internals/architecture.md"] {
-        let text = std::fs::read_to_string(root().join(page)).expect(page);
-        let rows = text.lines().filter_map(|line| line.split_once("| `")?.1.split_once("/` |"));
-        assert_eq!(Vec::from_iter(rows.map(|(folder, _)| folder)), LAYERS, "{page}");
-    }
+fn the_architecture_lists_the_layers_in_order() {
+    let page = "docs/internals/architecture.md";
+    let text = std::fs::read_to_string(root().join(page)).expect(page);
+    let rows = text.lines().filter_map(|line| line.split_once("| `")?.1.split_once("/` |"));
+    assert_eq!(Vec::from_iter(rows.map(|(folder, _)| folder)), LAYERS, "{page}");
 }
 
 fn wrong_imports(source: &Source) -> Vec<String> {

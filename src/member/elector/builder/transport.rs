@@ -17,7 +17,7 @@ use crate::net::transport::{
 use crate::raft::config::Config;
 
 impl ElectorBuilder {
-    /// Sends and receives messages by a [custom transport](crate::guide::transports).
+    /// Sends and receives messages by a [custom transport](crate::guide::library#your-own-transport).
     pub fn transport(mut self, transport: impl Transport) -> Self {
         self.is_in_memory = (&transport as &dyn Any).is::<MemoryTransport>();
         self.transport = Some(Arc::new(transport));
