@@ -5,12 +5,12 @@ mod network;
 mod store;
 
 use std::collections::BTreeSet;
-use std::io::Cursor;
 use std::sync::Arc;
 use std::time::Duration;
 
 use openraft::raft::AppendEntriesRequest;
-use openraft::{Config, EmptyNode, Raft, RaftMetrics, SnapshotPolicy};
+use openraft::rt::WatchReceiver;
+use openraft::{Config, EmptyNode, RaftMetrics, SnapshotPolicy};
 use tokio::runtime::{Builder, Runtime};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
@@ -22,9 +22,10 @@ use crate::system::{
 use network::Network;
 use store::{Log, Machine};
 
-openraft::declare_raft_types!(Types: D = (), R = (), Node = EmptyNode);
+openraft::declare_raft_types!(Types: D = u8, R = (), Node = EmptyNode);
 
-type Metrics = RaftMetrics<u64, EmptyNode>;
+type Raft = openraft::Raft<Types, Machine>;
+type Metrics = RaftMetrics<Types>;
 
 pub struct OpenRaft;
 
@@ -46,7 +47,7 @@ impl System for OpenRaft {
                     leader_commit: last,
                 };
                 let answer = follower.append_entries(heartbeat).await.expect("an answer");
-                assert!(answer.is_success(), "it is acknowledged");
+                assert!(answer.is_ok(), "it is acknowledged");
             }
         };
         cpu_ns_of(&runtime, steps) / f64::from(TIMES)
@@ -82,14 +83,16 @@ impl System for OpenRaft {
             let next = (leader.id + 1) % 3;
             let node = network.node(next).clone();
             spent += cpu_ns_of(&runtime, async move {
-                node.trigger().elect().await.expect("it runs");
+                node.trigger().elect(false).await.expect("it runs");
                 // The paused clock advances only when all tasks are idle, so this awaits the
                 // election.
                 sleep(Duration::from_millis(1)).await;
             });
 
-            let former =
-                std::mem::replace(&mut leader, network.node(next).metrics().borrow().clone());
+            let former = std::mem::replace(
+                &mut leader,
+                network.node(next).metrics().borrow_watched().clone(),
+            );
             assert!(
                 leads(&leader) && leader.current_term > former.current_term,
                 "the next one leads"
@@ -134,7 +137,7 @@ fn config(settings: Settings) -> Config {
         Settings::Defaults => defaults,
         // A follower waits for the lease, which is the longest timeout, and then for its timeout.
         _ => Config {
-            heartbeat_interval: 34,
+            heartbeat_interval: 50,
             election_timeout_min: 74,
             election_timeout_max: 76,
             ..defaults
@@ -143,9 +146,8 @@ fn config(settings: Settings) -> Config {
     config.validate().expect("a sound configuration")
 }
 
-/// Returns the real heartbeat interval: openraft acts on ticks of 1.5 times the configured one.
 fn interval(config: &Config) -> Duration {
-    Duration::from_millis(config.heartbeat_interval * 3 / 2)
+    Duration::from_millis(config.heartbeat_interval)
 }
 
 /// Elects a leader, and runs for ten timeouts plus a random part of a heartbeat interval.

@@ -4,17 +4,17 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use openraft::error::{Infallible, InstallSnapshotError, RPCError, RaftError};
+use openraft::errors::{RPCError, ReplicationClosed, StreamingError};
 use openraft::network::RPCOption;
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, InstallSnapshotRequest, InstallSnapshotResponse,
-    VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendResult, SnapshotResponse, VoteRequest, VoteResponse,
 };
-use openraft::{EmptyNode, Raft, RaftNetwork, RaftNetworkFactory};
+use openraft::type_config::alias::{SnapshotOf, VoteOf};
+use openraft::{EmptyNode, RaftNetworkFactory, RaftNetworkV2};
 
-use super::Types;
+use super::{Raft, Types};
 
-type Answer<T, E = Infallible> = Result<T, RPCError<u64, EmptyNode, RaftError<u64, E>>>;
+type Answer<T> = Result<T, RPCError<Types>>;
 
 #[derive(Clone)]
 pub(super) struct Network(Arc<Shared>);
@@ -22,7 +22,7 @@ pub(super) struct Network(Arc<Shared>);
 #[derive(Default)]
 struct Shared {
     delay: Duration,
-    nodes: OnceLock<Vec<Raft<Types>>>,
+    nodes: OnceLock<Vec<Raft>>,
     silent: OnceLock<u64>,
     acknowledged: AtomicU32,
 }
@@ -48,7 +48,7 @@ impl Network {
         Port { network: self.clone(), from }
     }
 
-    pub(super) fn connect(&self, nodes: Vec<Raft<Types>>) {
+    pub(super) fn connect(&self, nodes: Vec<Raft>) {
         assert!(self.0.nodes.set(nodes).is_ok(), "members do not change");
     }
 
@@ -56,11 +56,11 @@ impl Network {
         self.0.silent.set(id).expect("only one falls silent");
     }
 
-    pub(super) fn node(&self, id: u64) -> &Raft<Types> {
+    pub(super) fn node(&self, id: u64) -> &Raft {
         &self.nodes()[id as usize]
     }
 
-    pub(super) fn running(&self) -> impl Iterator<Item = &Raft<Types>> {
+    pub(super) fn running(&self) -> impl Iterator<Item = &Raft> {
         (0..).zip(self.nodes()).filter(|(id, _)| !self.is_silent(*id)).map(|(_, node)| node)
     }
 
@@ -69,7 +69,7 @@ impl Network {
         self.0.acknowledged.load(Ordering::Relaxed)
     }
 
-    fn nodes(&self) -> &[Raft<Types>] {
+    fn nodes(&self) -> &[Raft] {
         self.0.nodes.get().expect("they are connected")
     }
 
@@ -95,31 +95,39 @@ impl RaftNetworkFactory<Types> for Port {
     }
 }
 
-impl RaftNetwork<Types> for Link {
+impl RaftNetworkV2<Types> for Link {
+    type SnapshotData = ();
+
     async fn append_entries(
         &mut self,
         request: AppendEntriesRequest<Types>,
         _: RPCOption,
-    ) -> Answer<AppendEntriesResponse<u64>> {
+    ) -> Answer<AppendResult<Types>> {
         self.network.travel(self.from, self.to).await;
         let answer = self.network.node(self.to).append_entries(request).await.expect("it runs");
         self.network.travel(self.to, self.from).await;
-        self.network.0.acknowledged.fetch_add(answer.is_success().into(), Ordering::Relaxed);
+        self.network.0.acknowledged.fetch_add(answer.is_ok().into(), Ordering::Relaxed);
         Ok(answer)
     }
 
-    async fn vote(&mut self, request: VoteRequest<u64>, _: RPCOption) -> Answer<VoteResponse<u64>> {
+    async fn vote(
+        &mut self,
+        request: VoteRequest<Types>,
+        _: RPCOption,
+    ) -> Answer<VoteResponse<Types>> {
         self.network.travel(self.from, self.to).await;
         let answer = self.network.node(self.to).vote(request).await.expect("it runs");
         self.network.travel(self.to, self.from).await;
         Ok(answer)
     }
 
-    async fn install_snapshot(
+    async fn full_snapshot(
         &mut self,
-        _: InstallSnapshotRequest<Types>,
+        _: VoteOf<Types>,
+        _: SnapshotOf<Types, ()>,
+        _: impl Future<Output = ReplicationClosed> + Send + 'static,
         _: RPCOption,
-    ) -> Answer<InstallSnapshotResponse<u64>, InstallSnapshotError> {
+    ) -> Result<SnapshotResponse<Types>, StreamingError<Types>> {
         unreachable!("there are no snapshots")
     }
 }
