@@ -5,7 +5,17 @@
 
 use super::ConditionKind;
 
-pub(super) fn of(kind: ConditionKind) -> &'static str {
+impl ConditionKind {
+    /// Returns what an operator should do about this condition, as plain text. The step that
+    /// restores the work comes first.
+    #[must_use]
+    pub fn advice(self) -> String {
+        remedy(self).to_owned()
+    }
+}
+
+#[expect(clippy::too_many_lines, reason = "a table")]
+fn remedy(kind: ConditionKind) -> &'static str {
     match kind {
         ConditionKind::WaitsForMembers => {
             "Start the members that the message names, or correct their addresses. Start a node \

@@ -300,13 +300,6 @@ impl ConditionKind {
     pub fn from_code(code: &str) -> Option<ConditionKind> {
         ConditionKind::ALL.iter().copied().find(|kind| kind.code() == code)
     }
-
-    /// Returns what an operator should do about this condition, as plain text. The step that
-    /// restores the work comes first.
-    #[must_use]
-    pub fn advice(self) -> String {
-        super::remedies::of(self).to_owned()
-    }
 }
 
 /// Returns the tolerance that keeps a leader through such a pause, with its price. `None` if that

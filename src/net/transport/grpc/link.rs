@@ -1,5 +1,9 @@
 //! One outbound connection, whose end is detected even while it is idle. Uses the compact framing
 //! if the peer supports it, and gRPC otherwise.
+//!
+//! A heartbeat is not repeated on a spare connection. That would keep the work going through most
+//! sudden delays. But the last heartbeat of a leader that cannot receive would bind its followers
+//! for another lease, and nearly double that failover.
 
 use std::future::poll_fn;
 use std::io;
@@ -233,6 +237,8 @@ impl OpenStream {
         let begun = Instant::now();
         let stream = with_deadline(begun + limit, to.net.connect(address)).await?;
         let deadline = begun + limit.max(begun.elapsed() * (1 + HANDSHAKE_ROUND_TRIPS));
+        // Linux's `TCP_THIN_LINEAR_TIMEOUTS` stays off. With it, distant members survive more
+        // blackouts, but a sudden delay of half the tolerance often stops their work.
         stream.set_nodelay()?;
         progress.advance();
 
