@@ -209,7 +209,8 @@ fn the_same_seed_gives_the_same_run_with_a_recovery() {
 fn the_story_of_a_seed_gives_the_same_events_as_the_seed() {
     for bias in Bias::ALL {
         // A thousand election timeouts of the default timing would only repeat the same commands.
-        let seeds = (0..few_or_many(1, 32))
+        // Index 3 has the fast timing, whose runs are the shortest.
+        let seeds = (few_or_many(3, 0)..few_or_many(4, 32))
             .map(|it| if bias == Bias::Losses { it / 2 } else { seed_at(it) });
         for seed in seeds {
             let story = swarm::story(seed, bias);

@@ -5,7 +5,7 @@
 //! A *story* is a script that reproduces a run, and a *bias* selects the kinds of faults. Labels
 //! such as V12 are rules of `src/properties.md`.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Instant;
 
 use hustings::internal::sim::Detail;
@@ -46,30 +46,46 @@ fn a_leader_on_an_unrecognized_backup_counts_as_able_to_vote() {
 /// `HUSTINGS_REWRITE=1 cargo test -F sim --test sim pinned` records the new ones.
 #[test]
 fn pinned_seeds_replay_to_the_last_event() {
-    let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/sim/pinned.txt");
-    let mut actual = String::from(
-        "# bias seed steps hash; HUSTINGS_REWRITE=1 cargo test -F sim --test sim pinned\n",
-    );
+    let pinned = std::fs::read_to_string(pinned_file()).expect("tests/sim/pinned.txt");
     for bias in Bias::ALL {
-        for seed in 0..8 {
-            let report = swarm::run(seed, bias, Detail::Hash);
-            actual +=
-                &format!("{} {seed} {} {:016x}\n", bias.code(), report.steps, report.fingerprint);
+        let actual = pinned_line(bias, 0);
+        assert!(pinned.lines().any(|line| line == actual), "{actual}: {ANOTHER_RUN}");
+    }
+}
+
+mod long {
+    use super::{ANOTHER_RUN, Bias, pinned_file, pinned_line};
+
+    #[test]
+    #[ignore = "slow: .ci/simulate runs it"]
+    fn all_pinned_seeds_replay_to_the_last_event() {
+        let header = "# bias seed steps hash; HUSTINGS_REWRITE=1 cargo test -F sim --test sim all_pinned -- --ignored";
+        let mut actual = vec![header.to_owned()];
+        for bias in Bias::ALL {
+            actual.extend((0..8).map(|seed| pinned_line(bias, seed)));
         }
-    }
 
-    if std::env::var_os("HUSTINGS_REWRITE").is_some_and(|value| value == "1") {
-        std::fs::write(&file, &actual).expect("tests/sim/pinned.txt can be written");
-    }
+        if std::env::var_os("HUSTINGS_REWRITE").is_some_and(|value| value == "1") {
+            std::fs::write(pinned_file(), actual.join("\n") + "\n").expect("it can be written");
+        }
 
-    let pinned = std::fs::read_to_string(&file).expect("tests/sim/pinned.txt");
-    for (pinned, actual) in pinned.lines().zip(actual.lines()) {
-        assert_eq!(
-            pinned, actual,
-            "a seed gives another run; is that meant? See tests/sim/pinned.txt"
-        );
+        let pinned = std::fs::read_to_string(pinned_file()).expect("tests/sim/pinned.txt");
+        for (pinned, actual) in pinned.lines().zip(&actual) {
+            assert_eq!(pinned, actual, "{ANOTHER_RUN}");
+        }
+        assert_eq!(pinned.lines().count(), actual.len());
     }
-    assert_eq!(pinned.lines().count(), actual.lines().count());
+}
+
+const ANOTHER_RUN: &str = "a seed gives another run; is that meant? See tests/sim/pinned.txt";
+
+fn pinned_file() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/sim/pinned.txt")
+}
+
+fn pinned_line(bias: Bias, seed: u64) -> String {
+    let report = swarm::run(seed, bias, Detail::Hash);
+    format!("{} {seed} {} {:016x}", bias.code(), report.steps, report.fingerprint)
 }
 
 /// Shows that a scenario's `require` can fail: with 30% message loss, the leader changes.

@@ -74,12 +74,15 @@ fn one_of_three_without_a_quorum_logs_little_and_records_the_recovery_in_full() 
     assert_low_volume(&["a", "b", "c"], 1);
 }
 
-#[test]
-fn two_of_five_without_a_quorum_log_little_and_record_the_recovery_in_full() {
-    if process::passed_in_child() {
-        return;
+mod long {
+    #[test]
+    #[ignore = "slow: .ci/simulate runs it"]
+    fn two_of_five_without_a_quorum_log_little_and_record_the_recovery_in_full() {
+        if super::process::passed_in_child() {
+            return;
+        }
+        super::assert_low_volume(&["a", "b", "c", "d", "e"], 2);
     }
-    assert_low_volume(&["a", "b", "c", "d", "e"], 2);
 }
 
 fn assert_low_volume(names: &[&str], survivors: usize) {

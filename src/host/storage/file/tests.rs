@@ -474,8 +474,18 @@ fn no_two_groups_share_a_file() {
 
 #[test]
 fn acknowledged_states_survive_random_faults() {
-    for seed in 0..400 {
+    for seed in 0..40 {
         CrashLoop::new(seed).run();
+    }
+}
+
+mod long {
+    #[test]
+    #[ignore = "slow: .ci/simulate runs it"]
+    fn acknowledged_states_survive_many_random_faults() {
+        for seed in 40..400 {
+            super::CrashLoop::new(seed).run();
+        }
     }
 }
 

@@ -66,8 +66,16 @@ fn unstaged_conditions() -> impl Iterator<Item = ConditionKind> {
     all.filter(|kind| SCENES.iter().all(|scene| !scene.raises.contains(kind)))
 }
 
-/// Runs `check` on every scene, so that one run shows each that fails.
-fn in_each_scene(check: impl AsyncFn(&Scene, Stage) + Sync) {
+/// A few scenes, with faults of members, of a disk and of jobs. The module `long` plays all.
+fn sample() -> impl Iterator<Item = &'static Scene> {
+    SCENES.iter().step_by(6)
+}
+
+/// Runs `check` on each of the scenes, so that one run shows each that fails.
+fn in_each(
+    scenes: impl Iterator<Item = &'static Scene>,
+    check: impl AsyncFn(&Scene, Stage) + Sync,
+) {
     let play = |scene: &Scene| {
         let mut runtime = tokio::runtime::Builder::new_current_thread();
         let runtime = runtime.enable_time().start_paused(true).build().expect("a runtime");
@@ -75,20 +83,44 @@ fn in_each_scene(check: impl AsyncFn(&Scene, Stage) + Sync) {
     };
 
     let fails = |scene: &&Scene| thread::scope(|scope| scope.spawn(|| play(scene)).join().is_err());
-    let failed = Vec::from_iter(SCENES.iter().filter(fails).map(|scene| scene.name));
+    let failed = Vec::from_iter(scenes.filter(fails).map(|scene| scene.name));
     assert!(failed.is_empty(), "{failed:#?}");
 }
 
 #[test]
 fn answers_and_journals_give_the_same_verdict_problems_and_remedies() {
-    in_each_scene(async |scene, stage| {
-        assert_eq!(read(&stage.ask().await), read(&stage.read_journals()), "{}", scene.name);
-    });
+    compare_routes(sample());
 }
 
 #[test]
 fn each_remedy_ends_its_condition_and_loses_no_healthy_run() {
-    in_each_scene(async |scene, stage| {
+    follow_remedies(sample());
+}
+
+mod long {
+    use super::SCENES;
+
+    #[test]
+    #[ignore = "slow: .ci/simulate runs it"]
+    fn answers_and_journals_agree_in_every_scene() {
+        super::compare_routes(SCENES.iter());
+    }
+
+    #[test]
+    #[ignore = "slow: .ci/simulate runs it"]
+    fn the_remedies_work_in_every_scene() {
+        super::follow_remedies(SCENES.iter());
+    }
+}
+
+fn compare_routes(scenes: impl Iterator<Item = &'static Scene>) {
+    in_each(scenes, async |scene, stage| {
+        assert_eq!(read(&stage.ask().await), read(&stage.read_journals()), "{}", scene.name);
+    });
+}
+
+fn follow_remedies(scenes: impl Iterator<Item = &'static Scene>) {
+    in_each(scenes, async |scene, stage| {
         let remedies = read(&stage.ask().await).remedies;
         let context = format!("{}: {remedies:#?}", scene.name);
         assert_eq!(stage.is_nightly_running(), scene.has_long_run, "{context}");

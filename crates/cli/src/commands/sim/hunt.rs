@@ -369,9 +369,9 @@ mod tests {
     }
 
     /// A fake run that fails for each multiple of 7 from 21 on.
-    fn fake(seed: u64) -> (Report, Counts) {
+    fn fake(seed: u64, real: &(Report, Counts)) -> (Report, Counts) {
         let violation = Violation { property: "S1", time: Time(1), text: "two leaders".to_owned() };
-        let (mut report, counts) = Profile::Swarm.run(0, Detail::Hash);
+        let (mut report, counts) = real.clone();
         report.seed = seed;
         report.violation = (seed >= 20 && seed.is_multiple_of(7)).then_some(violation);
         (report, counts)
@@ -379,8 +379,8 @@ mod tests {
 
     #[test]
     fn a_hunt_stops_at_the_first_failure_without_keep_going() {
-        let fakes: Vec<(Report, Counts)> = (0..60).map(fake).collect();
-        let run = |seed: u64| fakes[usize::try_from(seed).expect("small")].clone();
+        let real = Profile::Swarm.run(0, Detail::Hash);
+        let run = |seed: u64| fake(seed, &real);
         let mut found = Totals::default();
         hunt(0..60, 2, false, &run, &mut found, &Progress::begin());
         assert_eq!(found.failures[0].0, 21);

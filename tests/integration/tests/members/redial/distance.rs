@@ -22,9 +22,13 @@ impl Link {
         Link { round_trip, has_tls: false, has_sidecar: false }
     }
 
+    fn tls(round_trip: Duration) -> Link {
+        Link { has_tls: true, ..Link::plain(round_trip) }
+    }
+
     /// Returns a link of each kind.
     fn each(round_trip: Duration) -> [Link; 3] {
-        let tls = Link { has_tls: true, ..Link::plain(round_trip) };
+        let tls = Link::tls(round_trip);
         [Link::plain(round_trip), tls, Link { has_sidecar: true, ..tls }]
     }
 
@@ -172,7 +176,17 @@ async fn callers_that_never_speak_delay_a_first_start_by_at_most_two_election_ti
 
 #[tokio::test(start_paused = true)]
 async fn distant_members_connect_keep_their_connections_and_reconnect() {
-    for link in [ms(150), LIMIT].into_iter().flat_map(Link::each) {
+    connect_and_reconnect([Link::tls(LIMIT)]).await;
+}
+
+#[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/faults runs it"]
+async fn distant_members_reconnect_on_each_kind_of_link() {
+    connect_and_reconnect([ms(150), LIMIT].into_iter().flat_map(Link::each)).await;
+}
+
+async fn connect_and_reconnect(links: impl IntoIterator<Item = Link>) {
+    for link in links {
         let site = Site::new(link);
         let disks = PORTS.map(|_| BlankDisk::default());
         let boot = |at: usize| start(site.builder(PORTS[at], &PORTS).storage(disks[at].clone()));
@@ -203,7 +217,17 @@ async fn distant_members_connect_keep_their_connections_and_reconnect() {
 
 #[tokio::test(start_paused = true)]
 async fn a_distant_member_joins_moves_and_replaces_its_disk() {
-    for link in [ms(150), ms(300)].map(Link::plain).into_iter().chain(Link::each(LIMIT)) {
+    join_and_move([Link::plain(LIMIT)]).await;
+}
+
+#[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/faults runs it"]
+async fn a_distant_member_joins_and_moves_on_each_kind_of_link() {
+    join_and_move([ms(150), ms(300)].map(Link::plain).into_iter().chain(Link::each(LIMIT))).await;
+}
+
+async fn join_and_move(links: impl IntoIterator<Item = Link>) {
+    for link in links {
         let site = Site::new(link);
         let mut members = site.start_all(&PORTS).await;
         let leader = members[site.settle(&members).await].clone();
@@ -342,7 +366,20 @@ async fn a_cluster_that_works_beyond_the_limit_stays_healthy() {
 /// A first round may time out before the distance is known, although every member answers.
 #[tokio::test(start_paused = true)]
 async fn a_distant_first_start_reports_no_lost_quorum() {
-    for link in [ms(150), ms(300), ms(400), LIMIT].into_iter().flat_map(Link::each) {
+    start_without_a_lost_quorum([Link::plain(ms(150)), Link::tls(LIMIT)]).await;
+}
+
+#[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/faults runs it"]
+async fn a_first_start_reports_no_lost_quorum_on_any_kind_of_link() {
+    start_without_a_lost_quorum(
+        [ms(150), ms(300), ms(400), LIMIT].into_iter().flat_map(Link::each),
+    )
+    .await;
+}
+
+async fn start_without_a_lost_quorum(links: impl IntoIterator<Item = Link>) {
+    for link in links {
         let site = Site::new(link);
         let members = site.start_all(&PORTS).await;
 

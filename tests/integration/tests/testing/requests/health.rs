@@ -165,7 +165,17 @@ async fn a_slow_check_that_passes_refuses_nothing() {
 
 #[tokio::test(start_paused = true)]
 async fn an_outage_of_all_databases_pages_and_moves_nothing() {
-    for (seed, database) in (0..4).zip([Database::Down, Database::Hung].into_iter().cycle()) {
+    fail_every_database([(1, Database::Hung)]).await;
+}
+
+#[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/simulate runs it"]
+async fn no_kind_of_outage_of_all_databases_moves_leadership() {
+    fail_every_database((0..4).zip([Database::Down, Database::Hung].into_iter().cycle())).await;
+}
+
+async fn fail_every_database(outages: impl IntoIterator<Item = (u64, Database)>) {
+    for (seed, database) in outages {
         let jobs = |world: &World| vec![world.planner(), world.short("frequent", "2s")];
         let site = Site::start(builder(MINUTE).seed(seed), jobs).await;
         let leader = site.server().await;
@@ -300,6 +310,24 @@ async fn neither_idle_nor_busy_requests_count_as_hung_or_silent() {
 
 #[tokio::test(start_paused = true)]
 async fn a_request_that_hangs_on_the_database_does_not_delay_the_failover() {
+    fail_over_beside_a_hung_request([
+        (0, Database::Hung),
+        (7, Database::Hung),
+        (3, Database::Down),
+    ])
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/simulate runs it"]
+async fn a_hung_request_delays_no_failover_whenever_the_database_fails() {
+    fail_over_beside_a_hung_request(
+        (0..16).flat_map(|n| [(n, Database::Hung), (n, Database::Down)]),
+    )
+    .await;
+}
+
+async fn fail_over_beside_a_hung_request(failures: impl IntoIterator<Item = (u32, Database)>) {
     // A consumer and a frequent job hang on it too.
     let jobs = |world: &World| {
         let query = |world: World| move |lead: Leadership| world.clone().check(lead.node().clone());
@@ -319,8 +347,8 @@ async fn a_request_that_hangs_on_the_database_does_not_delay_the_failover() {
         ]
     };
 
-    // The database fails at each point between two checks, and between two runs.
-    for (offset, database) in (0..16).flat_map(|n| [(n, Database::Hung), (n, Database::Down)]) {
+    // The database fails after `offset` eighths of a second: between two checks, and two runs.
+    for (offset, database) in failures {
         let site = Site::start(builder(MINUTE), jobs).await;
         sleep(SECOND / 8 * offset).await;
         let guard = site.guard().await;
@@ -412,8 +440,18 @@ async fn a_leader_that_declares_itself_unfit_does_not_wait_to_begin_its_handover
 
 #[tokio::test(start_paused = true)]
 async fn a_database_that_is_flaky_for_all_does_not_pass_leadership_round() {
+    make_every_database_flaky([(1, 0.7)]).await;
+}
+
+#[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/simulate runs it"]
+async fn a_database_that_is_flaky_for_20_minutes_moves_leadership_at_most_once() {
+    make_every_database_flaky([(0, 0.5), (1, 0.7), (2, 0.7), (3, 0.8)]).await;
+}
+
+async fn make_every_database_flaky(seeds: impl IntoIterator<Item = (u64, f64)>) {
     let mut moves = 0;
-    for (seed, share) in [(0, 0.5), (1, 0.7), (2, 0.7), (3, 0.8)] {
+    for (seed, share) in seeds {
         let site = Site::start(builder(MINUTE).seed(seed), no_jobs).await;
         let (term, mut random) = (site.term(), StdRng::seed_from_u64(seed));
 
@@ -432,7 +470,7 @@ async fn a_database_that_is_flaky_for_all_does_not_pass_leadership_round() {
         site.set_database([site.server().await], Database::Down);
         assert!(site.wait(Duration::ZERO).await <= 5 * SECOND);
     }
-    assert!(moves <= 1, "{moves} moves in 20 minutes");
+    assert!(moves <= 1, "{moves} moves");
 }
 
 #[tokio::test(start_paused = true)]
