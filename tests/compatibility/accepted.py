@@ -51,7 +51,7 @@ class Accepted:
         return f"{self.program} no longer shows {self.symptom!r}: remove its row in accepted.py"
 
 
-OWN_TIME = "Cancelled work is killed only after its own time"
+OWN_TIME = "Cancelled work is killed only after its time limit"
 SCHEDULES = "More ambiguous schedules are refused"
 
 # The program declares its jobs in vain, so no attempt connects to the test.
@@ -128,7 +128,7 @@ ACCEPTED = [
     ),
     # This test allows no further feature, though the protocol does.
     Accepted(
-        "A blocked run gets its own time",
+        "A blocked run gets its time limit",
         Check.OLD_PACKAGES,
         "test_member.py::test_the_answers_have_the_documented_fields",
         "'blocked' != 'blocker'",

@@ -72,7 +72,7 @@ impl System for OpenRaft {
         let runtime = runtime();
         let (network, mut leader) =
             runtime.block_on(with_stable_leader(settings, 3, Duration::ZERO));
-        network.running().for_each(|node| node.runtime_config().tick(false));
+        network.running().for_each(stop_timers);
         let lease = Duration::from_millis(config(settings).election_timeout_max + 1);
 
         let mut spent = 0.0;
@@ -105,8 +105,8 @@ impl System for OpenRaft {
         let runtime = runtime();
         bytes_per_replica(|| {
             let (network, _) = runtime.block_on(with_stable_leader(settings, 3, Duration::ZERO));
-            // Stop the ticks, or this group would keep running while all later ones are set up.
-            network.running().for_each(|node| node.runtime_config().tick(false));
+            // Stop the timers, or this group would keep running while all later ones are set up.
+            network.running().for_each(stop_timers);
             network
         })
     }
@@ -120,6 +120,11 @@ impl System for OpenRaft {
             Failover { took: silent_since.elapsed(), terms }
         })
     }
+}
+
+fn stop_timers(node: &Raft) {
+    node.runtime_config().tick(false);
+    node.runtime_config().elect(false);
 }
 
 fn runtime() -> Runtime {
