@@ -76,6 +76,18 @@ impl<T: Coded> PartialEq<&str> for Code<T> {
     }
 }
 
+impl<T: Coded> PartialEq<String> for Code<T> {
+    fn eq(&self, name: &String) -> bool {
+        self.as_str() == name
+    }
+}
+
+impl<T: Coded> PartialEq<Code<T>> for &str {
+    fn eq(&self, code: &Code<T>) -> bool {
+        code == self
+    }
+}
+
 impl<T: Coded> fmt::Display for Code<T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.pad(self.as_str())

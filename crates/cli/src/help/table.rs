@@ -125,7 +125,7 @@ const ADMIN: &[Entry] = &[
         summary: "Hand leadership over to another member",
         notes: "\
 Waits until no run is in progress, however long that takes, and names the runs on standard error.
-New long runs are held back meanwhile. Ctrl-C during this wait changes nothing, and
+New long runs are held back meanwhile. Ctrl-C during this wait calls the move off, and
 `hustings job cancel` ends a run. The held runs start on the successor.
 
 The command is refused once no other member can run the work. If the leader stops meanwhile, or

@@ -32,7 +32,7 @@ impl ElectorBuilder {
     /// Sets the shortest interval for adaptive heartbeats. A leader switches to it once nothing on
     /// its host or in the network has been late for ten seconds; the other durations of
     /// [`timing`](ElectorBuilder::timing) shrink in proportion. Work then fails over from a killed
-    /// leader sooner: see [the measurements](crate::guide::performance).
+    /// leader sooner.
     ///
     /// Faster heartbeats cost more CPU and shorten the lease: at an interval of 10 ms, a pause of
     /// 17 ms may end a leadership. After a delay, heartbeats return to the normal interval, and
