@@ -120,4 +120,14 @@ mod tests {
             assert_eq!(serde_json::to_string(&code).expect("a string"), json);
         }
     }
+
+    #[test]
+    fn a_code_compares_with_strings() {
+        let code: Code<Role> = serde_json::from_str("\"leader\"").expect("a string");
+
+        for (name, is_equal) in [("leader", true), ("follower", false)] {
+            let owned = name.to_owned();
+            assert_eq!([code == name, name == code, code == owned], [is_equal; 3]);
+        }
+    }
 }
