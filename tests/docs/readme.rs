@@ -2,12 +2,7 @@
 
 mod programs;
 
-use std::time::Duration;
-
-use hustings::config::Timing;
-
 const README: &str = include_str!("../../README.md");
-const TIMING: &str = include_str!("../../docs/timing.md");
 const CRATE_PAGE: &str = include_str!("../../src/lib.rs");
 const MANIFEST: &str = include_str!("../../Cargo.toml");
 const CI: &str = include_str!("../../.ci/run");
@@ -33,20 +28,6 @@ fn the_opentelemetry_version_matches_the_manifest() {
     let (minor, _patch) = manifest("opentelemetry").rsplit_once('.').expect("a full version");
     let stated = format!("`opentelemetry` {minor}");
     assert!(README.contains(&stated), "the README should say: {stated}");
-}
-
-#[test]
-fn the_documented_leases_match_the_code() {
-    for millis in [200, 600, 2000, 10_000] {
-        let tolerance = Duration::from_millis(millis);
-        let timing = Timing::tolerating(tolerance).expect("a tolerance in range");
-        let lease = timing.promise.as_secs_f64();
-        let digits = if lease < 1.0 { 2 } else { 1 };
-
-        let heartbeat = timing.heartbeat.as_millis();
-        let row = format!("| `{tolerance:?}` | {heartbeat} ms | {lease:.digits$} s |");
-        assert!(TIMING.contains(&row), "the page on timing should have the row: {row}");
-    }
 }
 
 #[test]

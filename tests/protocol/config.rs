@@ -172,12 +172,11 @@ fn the_guide_has_the_derived_times() {
     // Read at run time, because the mutants compile a copy of `src` without `docs`.
     let page = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/timing.md");
     let guide = std::fs::read_to_string(page).expect("the page");
-    for (name, pause, decimals) in
-        [("200 ms", 200, 2), ("600 ms", 600, 2), ("2 s", 2_000, 1), ("10 s", 10_000, 1)]
-    {
-        let timing = Timing::tolerating(Duration::from_millis(pause)).expect("in range");
+    for (millis, decimals) in [(200, 2), (600, 2), (2_000, 1), (10_000, 1)] {
+        let pause = Duration::from_millis(millis);
+        let timing = Timing::tolerating(pause).expect("in range");
         let (heartbeat, promise) = (timing.heartbeat.as_millis(), timing.promise.as_secs_f64());
-        let row = format!("| {name} | {heartbeat} ms | {promise:.decimals$} s |");
+        let row = format!("| `{pause:?}` | {heartbeat} ms | {promise:.decimals$} s |");
         assert!(guide.contains(&row), "{row}");
     }
 }

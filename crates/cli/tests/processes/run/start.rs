@@ -49,8 +49,10 @@ fn mistakes_are_refused_before_anything_is_written() {
 fn a_lack_of_files_gets_no_other_remedy() {
     let mut cluster = RunCluster::of(&["a", "b", "c"]);
     for limit in 4..12 {
+        // The loader needs descriptor 3, which the test may have inherited, as under `time -o`.
+        let script = format!(r#"exec 3>&-; ulimit -n {limit}; exec "$0" "$@""#);
         let mut shell = Command::new("sh");
-        shell.args(["-c", &format!(r#"ulimit -n {limit}; exec "$0" "$@""#), HUSTINGS]);
+        shell.args(["-c", &script, HUSTINGS]);
         cluster.spawn("a", cluster.member(shell, "a").args(["--", "true"]));
         assert_eq!(cluster.exit_code("a"), Some(2));
 
