@@ -81,6 +81,20 @@ ACCEPTED = [
         "OTEL_EXPORTER_OTLP_COMPRESSION=none turns gzip off",
         (Edit(COMMAND, "cascade", "OTEL_EXPORTER_OTLP_COMPRESSION=none cascade"),),
     ),
+    # So has this test.
+    Accepted(
+        "Exports are compressed",
+        Check.OLD_PACKAGES,
+        "test_passwords.py::test_no_record_of_a_failure_has_a_token[fail_work]",
+        "until the error is in the spans",
+        (
+            Edit(
+                "test_passwords.py",
+                '"OTEL_BSP_SCHEDULE_DELAY"',
+                '"OTEL_EXPORTER_OTLP_COMPRESSION": "none", "OTEL_BSP_SCHEDULE_DELAY"',
+            ),
+        ),
+    ),
     Accepted(SCHEDULES, Check.OLD_PACKAGES, ZONE_TEST, ZONE_SYMPTOM, ZONE_STEP),
     Accepted(SCHEDULES, Check.OLD_MEMBER, ZONE_TEST, ZONE_SYMPTOM, ZONE_STEP),
     Accepted(

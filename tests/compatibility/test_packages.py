@@ -36,8 +36,14 @@ def copy_suite(folder, packages):
     suite = shutil.copytree(RELEASED_TREE / "clients/conformance", folder / "clients/conformance")
     for name in ("tests", "docs"):
         (folder / name).symlink_to(RELEASED_TREE / name)
-    for language in ("node", "python"):
-        (folder / "clients" / language).symlink_to(packages / "clients" / language)
+    (folder / "clients/python").symlink_to(packages / "clients/python")
+
+    # The suite takes a recipe from Node's README, which is part of the released manual.
+    node = folder / "clients/node"
+    node.mkdir()
+    for entry in (packages / "clients/node").iterdir():
+        tree = RELEASED_TREE if entry.name == "README.md" else packages
+        (node / entry.name).symlink_to(tree / "clients/node" / entry.name)
     return suite
 
 
