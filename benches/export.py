@@ -3,7 +3,6 @@
 import argparse
 import contextlib
 import gzip
-import io
 import json
 import os
 import re
@@ -19,6 +18,8 @@ from dataclasses import dataclass
 from datetime import datetime
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
+
+from opentelemetry.proto.collector.trace.v1.trace_service_pb2 import ExportTraceServiceRequest
 
 ROOT = Path(__file__).resolve().parents[1]
 sys.path.append(str(ROOT / "tests/support"))
@@ -87,28 +88,9 @@ class Cluster:
         return [(until - since).total_seconds() * 1000 for since, until in ends]
 
 
-def read_varint(stream: io.BytesIO) -> int:
-    value = shift = 0
-    while (byte := stream.read(1)[0]) >= 0x80:
-        value |= (byte & 0x7F) << shift
-        shift += 7
-    return value | byte << shift
-
-
-def fields(message: bytes, number: int) -> Iterator[bytes]:
-    """Yields one field of a protobuf message whose fields are all strings or messages."""
-    stream = io.BytesIO(message)
-    while stream.tell() < len(message):
-        tag = read_varint(stream)
-        value = stream.read(read_varint(stream))
-        if tag >> 3 == number:
-            yield value
-
-
-def count_spans(request: bytes) -> int:
-    """The field numbers are OTLP's `resource_spans`, `scope_spans` and `spans`."""
-    scopes = (scope for resource in fields(request, 1) for scope in fields(resource, 2))
-    return sum(1 for scope in scopes for _ in fields(scope, 2))
+def count_spans(body: bytes) -> int:
+    resources = ExportTraceServiceRequest.FromString(body).resource_spans
+    return sum(len(scope.spans) for resource in resources for scope in resource.scope_spans)
 
 
 @contextlib.contextmanager
