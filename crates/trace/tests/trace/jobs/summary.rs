@@ -64,6 +64,29 @@ async fn a_lone_restart_is_listed_apart_from_the_deploy_before_or_after_it() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn older_restarts_do_not_displace_the_change_at_the_incident() {
+    let export = Job::scheduled("export", "@daily", |_, _| async { Err("no table".into()) });
+    let group = Recorded::start(3, [export.attempts(1)]).await;
+
+    // These are four kinds of change, which is as many as the line has room for.
+    group.crash_leader().await;
+    sleep(10 * SECOND).await;
+    restart(&group, &group.follower().await).await;
+    let stopped = group.follower().await;
+    group.cluster.stop(&stopped).await.expect("it stops");
+    group.order(JobOrder::pause("export")).await;
+    group.order(JobOrder::resume("export")).await;
+    group.cluster.restart(&stopped).await.expect("it restarts");
+
+    sleep(300 * SECOND).await;
+    group.order(JobOrder::run("export")).await;
+    sleep(6 * SECOND).await;
+
+    let changes = line(&group, "Changes");
+    assert!(changes.contains("run job export") && changes.contains(" more"), "{changes}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_loop_of_restarts_has_one_entry() {
     let group = Recorded::start(3, [Job::scheduled("report", "@daily", succeed)]).await;
     let follower = group.follower().await;

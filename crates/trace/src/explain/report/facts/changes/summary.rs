@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use super::{Change, Line, Step};
 use crate::Name;
-use crate::explain::diagnosis::ranking::JUST_NOW;
+use crate::explain::diagnosis::ranking::{JUST_NOW, NEAR};
 use crate::explain::report::facts::when_to_the_second;
 use crate::explain::report::words::{grouped, short_list};
 use crate::explain::timeline::history::History;
@@ -199,9 +199,10 @@ impl Entry<'_> {
         self.is_first_start() && voters.len() > 1 && self.nodes().into_iter().eq(voters)
     }
 
-    /// Each kind gets an entry before any gets a second.
-    fn rank(&self) -> (bool, Step, Duration) {
-        (self.is_further, self.changes[0].step, self.distance)
+    /// Each kind gets an entry before any gets a second. Of those, a change within a minute of the
+    /// focus comes first, because it may be the cause.
+    fn rank(&self) -> (bool, bool, Step, Duration) {
+        (self.is_further, self.distance > NEAR, self.changes[0].step, self.distance)
     }
 
     fn nodes(&self) -> BTreeSet<&Name> {
