@@ -12,7 +12,7 @@ use hustings::internal::codes::OrderCode;
 use hustings::internal::grpc::Security;
 use hustings::internal::grpc::status;
 use hustings::internal::grpc::status::OrderError;
-use hustings::status::{Code, JobOrder, JobOrderStatus, OrderedRunStatus, Status};
+use hustings::status::{Code, JobOrder, JobOrderStatus, JobOutcome, OrderedRunStatus, Status};
 use serde::Deserialize;
 use tokio::time::{Instant, sleep};
 
@@ -159,7 +159,7 @@ impl<'a> Cluster<'a> {
                 // Retries can go on for hours.
                 let job = self.status.jobs.iter().find(|job| job.name == record.job);
                 if let Some(run) = job.and_then(|job| job.ordered.as_ref()) {
-                    let ended = run.attempt.saturating_sub(u32::from(run.running_since.is_some()));
+                    let ended = ended_attempts(run);
                     if ended > shown_attempt && run.error.is_some() {
                         shown_attempt = ended;
                         warn(&ordered_run(run));
@@ -256,6 +256,12 @@ impl<'a> Cluster<'a> {
     }
 }
 
+/// Counts the attempts whose end the member knows. In a handover, it may learn of an end late.
+fn ended_attempts(run: &OrderedRunStatus) -> u32 {
+    let is_unknown = run.outcome == Some(JobOutcome::Unknown.into());
+    run.attempt.saturating_sub(u32::from(run.running_since.is_some() || is_unknown))
+}
+
 pub(super) fn ordered_run(run: &OrderedRunStatus) -> String {
     let Some(outcome) = &run.outcome else { return format!("ordered: waiting (due {})", run.due) };
 
@@ -263,4 +269,22 @@ pub(super) fn ordered_run(run: &OrderedRunStatus) -> String {
     text.extend(run.retry_at.iter().map(|at| format!(", retry at {at}")));
     text.extend(run.error.iter().map(|error| format!(", last error: {error}")));
     text
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn an_attempt_has_ended_only_with_a_known_outcome() {
+        let at = "2027-01-09T02:30:00Z";
+        let cases = [("running", Some(at), 1), ("unknown", None, 1), ("failed", None, 2)];
+        for (outcome, since, ended) in cases {
+            let run =
+                json!({ "due": at, "attempt": 2, "outcome": outcome, "running_since": since });
+            assert_eq!(ended_attempts(&serde_json::from_value(run).unwrap()), ended, "{outcome}");
+        }
+    }
 }
