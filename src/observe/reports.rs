@@ -110,7 +110,7 @@ reports! {
         journal_error: Option<String> = "journal_error" "raft.journal.error" Plain;
         /// present if the application supplies the transport
         has_custom_transport: Option<bool> = "custom_transport" "raft.transport.custom" Plain;
-        /// the member's release and main settings, as `release=0.2.0 priority=100`; only in the first
+        /// the member's release and main settings, as `release=X.Y.Z priority=100`; only in the first
         /// report of a process
         settings: Vec<String> = "settings" "raft.settings" Sparse;
         /// whether the group has a job table, and the member's application runs and declares no job
