@@ -71,6 +71,14 @@ impl Move {
         wait_for(text, || Some(self.cluster.status("a")).filter(|status| status.contains(text)))
     }
 
+    fn wait_for_connections_to_c(&self, state: &str) {
+        for node in ["a", "b"] {
+            wait_for(state, || {
+                self.cluster.get(node, "/status").1["members"][2]["connection"] == state
+            });
+        }
+    }
+
     fn why(&self) -> String {
         let why = self.cluster.admin("why", "a", &[]).output().unwrap();
         let text = String::from_utf8_lossy(&why.stdout);
@@ -169,14 +177,18 @@ fn a_returning_disk_is_no_second_process_and_gets_few_connections() {
     it.move_c(&["a", "b"]);
 
     it.cluster.kill(NEW_C);
+    it.wait_for_connections_to_c("lost");
     it.start("c");
-    let count = |it: &Move| ["a", "b"].map(|node| it.proxies.connections(node, "c"));
     ["a", "b"].iter().for_each(|node| it.proxies.redirect(node, "c", it.cluster.address("c")));
+
+    // Until a handshake has ended, each request of `c` prompts another attempt.
+    it.wait_for_connections_to_c("open");
+    let count = |it: &Move| ["a", "b"].map(|node| it.proxies.connections(node, "c"));
     let before = count(&it);
     wait_for("the admission", || it.cluster.get("c", "/ready").0 == 200);
     it.wait_for_status("HEALTHY");
 
-    // Each has one attempt in flight, one connection, and at most one more for the replaced disk.
+    // While the replaced disk answers, each asks for a new connection at most every 2 s.
     let after = count(&it);
     assert!(after[0] <= before[0] + 3 && after[1] <= before[1] + 3, "{before:?} {after:?}");
     assert!(!it.cluster.log("a").contains("second process"));
