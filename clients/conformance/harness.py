@@ -17,7 +17,15 @@ from pathlib import Path
 # The modules that use this harness also find `processes` through this entry.
 sys.path.append(str(Path(__file__).resolve().parents[2] / "tests/support"))
 
-from processes import descendants, http_get, poll, reserved_port, signal_all, start_logged
+from processes import (
+    WHOLE_LINES,
+    descendants,
+    http_get,
+    poll,
+    reserved_port,
+    signal_all,
+    start_logged,
+)
 
 HERE = Path(__file__).resolve().parent
 DRIVERS = HERE / "drivers"
@@ -224,7 +232,7 @@ class Lab(contextlib.ExitStack):
             for k, v in os.environ.items()
             if not k.startswith(("HUSTINGS_", "OTEL_")) and k not in ("TZ", "CRON_TZ")
         }
-        python_path = [os.environ.get("PYTHONPATH"), str(HERE.parent / "python/src")]
+        python_path = [os.environ.get("PYTHONPATH"), str(HERE.parent / "python/src"), WHOLE_LINES]
         self.environment = inherited | {
             "DRIVER_CONTROL": self.control.getsockname(),
             "DRIVER_LOG": str(self.directory / "work.txt"),

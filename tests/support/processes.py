@@ -23,6 +23,8 @@ NOBODY = 65534
 POSTGRES_USER: dict[str, Any] = {"user": NOBODY, "group": NOBODY} if os.geteuid() == 0 else {}
 # This only names the Unix socket of `running_postgres`.
 POSTGRES_PORT = 5432
+# For the PYTHONPATH of a program whose log a test reads.
+WHOLE_LINES = str(Path(__file__).resolve().with_name("whole_lines"))
 
 # Like `urlopen`, but it ignores the proxy settings of the environment.
 open_url = urllib.request.build_opener(urllib.request.ProxyHandler({})).open

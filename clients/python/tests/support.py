@@ -10,7 +10,7 @@ import subprocess
 import sys
 from pathlib import Path
 
-from processes import fetch, poll, reserved_port, start_logged, stop_process
+from processes import WHOLE_LINES, fetch, poll, reserved_port, start_logged, stop_process
 
 ROOT = Path(__file__).resolve().parents[3]
 PROGRAM = Path(os.environ.get("HUSTINGS_PROGRAM", ROOT / "target/debug/hustings")).absolute()
@@ -56,8 +56,7 @@ class Process:
         env = {
             **os.environ,
             "PATH": path + os.pathsep + os.environ["PATH"],
-            "PYTHONPATH": str(ROOT / "clients/python/src"),
-            "PYTHONUNBUFFERED": "1",
+            "PYTHONPATH": os.pathsep.join([str(ROOT / "clients/python/src"), WHOLE_LINES]),
             **(env or {}),
         }
         self._log = log

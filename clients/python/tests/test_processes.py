@@ -72,6 +72,15 @@ def assert_clean_exit(member):
     assert not re.search("Traceback|Task was destroyed|RuntimeWarning", member.output())
 
 
+def test_another_writer_cannot_split_a_line_of_the_log(folder):
+    script = (
+        "import os; print('one', end=' '); os.write(2, b'other\\n'); print('line'); os._exit(0)"
+    )
+    with Process([sys.executable, "-c", script], folder / "log") as program:
+        assert program.child.wait() == 0
+        assert program.output() == "other\none line\n"
+
+
 @pytest.mark.parametrize(
     ("main", "child_ends"),
     [

@@ -19,7 +19,7 @@ from pathlib import Path
 
 import health
 from judge import RELEASED_STATUS, STATUS, Health, Outcome
-from processes import descendants, poll, process_tree, reserved_port, signal_all
+from processes import WHOLE_LINES, descendants, poll, process_tree, reserved_port, signal_all
 
 # A wrapper that records the program's process id in `pids`, and its exit code in `exits`.
 RECORD_EXIT = shlex.quote(str(Path(__file__).resolve().parent / "record_exit.sh"))
@@ -140,8 +140,7 @@ class Deployment(contextlib.ExitStack):
             "PATH": os.pathsep.join(map(str, path)),
             "HOME": str(self.folder),
             "TMPDIR": str(self.folder),
-            "PYTHONPATH": f"{self.folder}:{self.setup.clients / 'python/src'}",
-            "PYTHONUNBUFFERED": "1",
+            "PYTHONPATH": f"{self.folder}:{self.setup.clients / 'python/src'}:{WHOLE_LINES}",
             "HUSTINGS_LISTEN": self.address,
             "HUSTINGS_TOLERATE_PAUSES": TOLERATE_PAUSES,
             "UVICORN_PORT": "0",
