@@ -43,6 +43,7 @@ pub trait MomentInternals: Sized {
     fn shown(self, now: Moment) -> String;
     fn dated(self, now: Moment) -> String;
     fn date(self) -> String;
+    fn is_still_to_come(self, now: Moment) -> bool;
 }
 
 impl MomentInternals for Moment {
@@ -56,5 +57,9 @@ impl MomentInternals for Moment {
 
     fn date(self) -> String {
         Moment::date(self)
+    }
+
+    fn is_still_to_come(self, now: Moment) -> bool {
+        Moment::is_still_to_come(self, now)
     }
 }

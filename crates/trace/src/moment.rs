@@ -3,7 +3,7 @@
 use std::fmt;
 use std::time::Duration;
 
-use crate::time::{When, clock, date, length, nanos};
+use crate::time::{SKEW_MAX, When, clock, date, length, nanos};
 
 const DAY: Duration = Duration::from_hours(24);
 
@@ -65,6 +65,12 @@ impl Moment {
     #[must_use]
     pub(crate) fn date(self) -> String {
         date(self.0)
+    }
+
+    /// Whether this is later than `now` by more than two clocks may differ.
+    #[must_use]
+    pub(crate) fn is_still_to_come(self, now: Moment) -> bool {
+        self.0 > now.0.saturating_add(SKEW_MAX)
     }
 
     /// Parses any form of [`When`]. A time of day is the one nearest to `newest`, and `90min`

@@ -12,7 +12,7 @@ use jiff::{Span, SpanRelativeTo, Timestamp};
 const SECOND: u64 = 1_000_000_000;
 const DAY: u64 = 86_400 * SECOND;
 /// The largest clock offset between nodes that is allowed for, in nanoseconds.
-const SKEW_MAX: u64 = 600 * SECOND;
+pub(super) const SKEW_MAX: u64 = 600 * SECOND;
 
 /// A time range parsed from user input: `2026-11-20T08:18` is that whole minute. A time of day,
 /// such as `08:18:37`, means its last occurrence in the trace. A duration, such as `30m`, counts

@@ -12,7 +12,7 @@ use hustings_trace::internal::explain::{
 use crate::evidence::histories::{
     ReportArgs, group_name, note_left_out, plain_group, read_lean_histories,
 };
-use crate::evidence::input::{Input, warn};
+use crate::evidence::input::{Input, parse_past, warn};
 use crate::terminal::text::{fitted, is_taller_than_terminal};
 use crate::verdict::Verdict;
 
@@ -36,7 +36,7 @@ pub(super) fn run(arguments: Explain, out: &mut dyn Write) -> io::Result<Verdict
 /// Parses `--at`. A time without a date is taken relative to the newest event.
 fn parse_moment(text: &str, histories: &[History]) -> Result<Moment, String> {
     let newest = histories.iter().map(|history| history.span().1).max();
-    Moment::parse(text, newest.unwrap_or_default())
+    parse_past(text, newest.unwrap_or_default())
 }
 
 /// Prints each group's review of the selected incident: `why` if `brief`, or else `explain`.

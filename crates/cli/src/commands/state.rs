@@ -17,6 +17,7 @@ use crate::evidence::agents::note_limit;
 use crate::evidence::histories::{
     ReportArgs, finish_histories, group_key, group_name, heading, note_left_out,
 };
+use crate::evidence::input::parse_past;
 use crate::terminal::table::table;
 use crate::verdict::Verdict;
 
@@ -169,7 +170,7 @@ fn read(arguments: &State) -> Result<Evidence, String> {
 
     let newest = histories.iter().map(|history| history.span().1).chain(workers.end()).max();
     let parse = |text: &Option<String>| {
-        text.as_ref().map(|text| Moment::parse(text, newest.unwrap_or_default())).transpose()
+        text.as_ref().map(|text| parse_past(text, newest.unwrap_or_default())).transpose()
     };
     Ok(Evidence {
         at: parse(&arguments.at)?,

@@ -13,6 +13,7 @@ mod protobuf;
 mod scan;
 mod selection;
 mod stream;
+mod times;
 
 use std::cell::{Cell, OnceCell, RefCell};
 use std::io::{self, Write};
@@ -36,6 +37,7 @@ use horizon::Horizon;
 use live::{LiveJournals, MissingJournal};
 use scan::{Flaws, Scan};
 use selection::{Selection, Window};
+pub(crate) use times::parse_past;
 
 const SINCE_DEFAULT: Duration = Duration::from_hours(1);
 /// The time before and after a trace that is searched for related traces.
@@ -373,52 +375,6 @@ impl Input {
 
     fn window(&self) -> Result<Window, String> {
         self.times.window.borrow_mut().get_or_insert_with(|| self.resolve_window()).clone()
-    }
-
-    /// Parses `--since` and `--until`. If members were queried, "now" is by their clocks.
-    fn resolve_window(&self) -> Result<Window, String> {
-        let parse = |flag: &str, text: &str, base: Moment| {
-            Moment::parse(text, base).map_err(|reason| format!("{flag} {reason}"))
-        };
-        // `base` is the moment against which a text is parsed: now, except that a bare time of day
-        // refers to the day of the newest record, as with `--at`. Finding that takes an extra pass
-        // over the files, so it is done only on demand.
-        let members_now = self.times.corrected_now.get().copied().or(self.live()?.borrow().now());
-        let now = members_now.unwrap_or_else(|| self.began());
-        let newest = OnceCell::new();
-        let base = |text: &str| {
-            // A time with a date parses alike against any base.
-            let is_time_of_day =
-                text.contains(':') && Moment::parse(text, now) != Moment::parse(text, Moment(0));
-            is_time_of_day
-                .then(|| *newest.get_or_init(|| members_now.or_else(|| self.newest())))
-                .flatten()
-                .unwrap_or(now)
-        };
-        let until =
-            self.until.as_ref().map(|text| parse("--until", text, base(text))).transpose()?;
-        let since = |text: &String| parse("--since", text, until.unwrap_or_else(|| base(text)));
-        let since = self.since.as_ref().map(since).transpose()?;
-
-        // Without `--until`, a backend is searched up to now.
-        match (since, until.or(self.stores.is_any_given().then_some(now))) {
-            (Some(since), Some(until)) if since >= until => {
-                Err(format!("--since {since} is not before --until {until}"))
-            }
-            _ => Ok(Window { since, until }),
-        }
-    }
-
-    /// The time of the newest record in regular files and directories. Pipes cannot be read twice.
-    fn newest(&self) -> Option<Moment> {
-        let stored = self.files.iter().filter(|file| file.is_file() || file.is_dir());
-        let (mut reader, mut newest) = (Reader::new().with_acts(), None);
-        // Spans near the end of time are the newest.
-        Notes::set_window(&mut reader, Some(Moment(u64::MAX)), None);
-        files::read(&stored.cloned().collect::<Vec<_>>(), &mut reader, &mut |read| {
-            newest = newest.max(read.ok().and_then(|record| record.wall));
-        });
-        newest.max(reader.take_acts().iter().map(|act| act.end).max()).map(Moment)
     }
 
     /// The time range of backend searches.
