@@ -39,6 +39,7 @@ mod cli {
     mod signals;
     mod state;
     mod tempo;
+    mod times;
     mod trial;
     mod variables;
     mod verdict;

@@ -43,7 +43,7 @@ pub trait MomentInternals: Sized {
     fn shown(self, now: Moment) -> String;
     fn dated(self, now: Moment) -> String;
     fn date(self) -> String;
-    fn is_still_to_come(self, now: Moment) -> bool;
+    fn lies_ahead_of(self, now: Moment) -> bool;
 }
 
 impl MomentInternals for Moment {
@@ -59,7 +59,7 @@ impl MomentInternals for Moment {
         Moment::date(self)
     }
 
-    fn is_still_to_come(self, now: Moment) -> bool {
-        Moment::is_still_to_come(self, now)
+    fn lies_ahead_of(self, now: Moment) -> bool {
+        Moment::lies_ahead_of(self, now)
     }
 }

@@ -69,7 +69,7 @@ impl Moment {
 
     /// Whether this is later than `now` by more than two clocks may differ.
     #[must_use]
-    pub(crate) fn is_still_to_come(self, now: Moment) -> bool {
+    pub(crate) fn lies_ahead_of(self, now: Moment) -> bool {
         self.0 > now.0.saturating_add(SKEW_MAX)
     }
 

@@ -44,7 +44,7 @@ use std::cmp::Reverse;
 
 use super::agents::Act;
 use super::explain::{Histories, History};
-pub use super::time::{NoTime, When};
+pub use super::time::{NoTime, Origin, When};
 use super::{Fact, OrderBy, Record};
 use election::Election;
 use group::GroupChart;

@@ -25,9 +25,12 @@ pub struct When {
     origin: Origin,
 }
 
+/// What a [`When`] counts from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Origin {
+pub enum Origin {
+    /// It has a date.
     Epoch,
+    /// It is a time of day.
     Midnight,
     /// Counts backwards from the end of the trace.
     End,
@@ -60,6 +63,12 @@ impl FromStr for When {
 }
 
 impl When {
+    /// Returns what this time counts from.
+    #[must_use]
+    pub fn origin(self) -> Origin {
+        self.origin
+    }
+
     /// Whether `wall` is within [`SKEW_MAX`] of this time.
     pub(super) fn is_near(self, wall: u64) -> bool {
         let is_close = |from: u64, wall: u64| {

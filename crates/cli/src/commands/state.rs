@@ -17,7 +17,7 @@ use crate::evidence::agents::note_limit;
 use crate::evidence::histories::{
     ReportArgs, finish_histories, group_key, group_name, heading, note_left_out,
 };
-use crate::evidence::input::parse_past;
+use crate::evidence::input::{parse_beside, parse_past};
 use crate::terminal::table::table;
 use crate::verdict::Verdict;
 
@@ -169,16 +169,13 @@ fn read(arguments: &State) -> Result<Evidence, String> {
     };
 
     let newest = histories.iter().map(|history| history.span().1).chain(workers.end()).max();
-    let parse = |text: &Option<String>| {
-        text.as_ref().map(|text| parse_past(text, newest.unwrap_or_default())).transpose()
-    };
-    Ok(Evidence {
-        at: parse(&arguments.at)?,
-        diff: parse(&arguments.diff)?,
-        histories,
-        workers,
-        left_out,
-    })
+    let newest = newest.unwrap_or_default();
+    let at = arguments.at.as_ref().map(|text| parse_past(text, newest)).transpose()?;
+    let diff = arguments.diff.as_ref().map(|text| match at {
+        Some(at) => parse_beside(text, at, newest),
+        None => parse_past(text, newest),
+    });
+    Ok(Evidence { at, diff: diff.transpose()?, histories, workers, left_out })
 }
 
 impl Snapshot {

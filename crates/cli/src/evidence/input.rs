@@ -37,7 +37,7 @@ use horizon::Horizon;
 use live::{LiveJournals, MissingJournal};
 use scan::{Flaws, Scan};
 use selection::{Selection, Window};
-pub(crate) use times::parse_past;
+pub(crate) use times::{parse_beside, parse_past};
 
 const SINCE_DEFAULT: Duration = Duration::from_hours(1);
 /// The time before and after a trace that is searched for related traces.
@@ -248,11 +248,14 @@ impl Input {
 
     /// The time up to which a running member would have records in the input. Call it after reading.
     pub(crate) fn observed_until(&self) -> Moment {
-        match self.horizon() {
-            Some(horizon) => horizon.at,
+        let asked = match self.horizon() {
+            Some(horizon) => return horizon.at,
             None if self.files.is_empty() => self.searched_until(),
             None => self.wanted_until(),
-        }
+        };
+
+        // The part of a period that is still to come is no silence.
+        asked.min(self.fetched_at().unwrap_or_else(|| self.began()))
     }
 
     /// Like `wanted_until`, or earlier if the backends were searched only near an old trace.
@@ -264,10 +267,13 @@ impl Input {
     /// The earliest of `--until` and the clocks of the members that sent a journal, or else
     /// the time at which the reading began.
     fn wanted_until(&self) -> Moment {
-        let until = self.until();
+        self.until().into_iter().chain(self.fetched_at()).min().unwrap_or_else(|| self.began())
+    }
+
+    /// The time up to which the journals of running members are complete, by their clocks.
+    fn fetched_at(&self) -> Option<Moment> {
         let fetched = self.live().ok().and_then(|live| live.borrow().complete_until());
-        let fetched = self.times.corrected_now.get().copied().or(fetched);
-        until.into_iter().chain(fetched).min().unwrap_or_else(|| self.began())
+        self.times.corrected_now.get().copied().or(fetched)
     }
 
     /// The clock is read once, or the time that a slow search takes would count as silence.

@@ -3,7 +3,6 @@
 use std::fs;
 use std::io::Write;
 use std::path::Path;
-use std::time::Duration;
 
 use flate2::Compression;
 use flate2::write::GzEncoder;
@@ -220,56 +219,6 @@ fn since_and_until_select_a_time_in_files() {
     assert!(before > 0 && after > 0 && before + after == events(&[]), "{before} {after}");
     assert_eq!(events(&["--since", "11:14"]), after, "on the day of the file");
     assert_eq!(events(&["--since", "1h", "--until", "2026-12-20T14:14+02:00"]), after);
-}
-
-/// Returns a journal whose last event has just happened, and the time of that event.
-fn journal_until_now() -> (String, Moment) {
-    let journal = plain("a.journal.gz");
-    let (_, events, _) = run_on(&["merge", "--json"], &[("a", journal.as_bytes())]);
-    let last: serde_json::Value =
-        serde_json::from_str(events.lines().last().expect("an event")).expect("JSON");
-    let now = Moment::parse("now", Moment(0)).expect("a time");
-    let later = now.0 - last["at_unix_ns"].as_u64().expect("a time");
-
-    let shift = |line: &str| {
-        let Some((before, rest)) = line.split_once(r#""wall_unix_ns":"#) else {
-            return format!("{line}\n");
-        };
-        let (wall, after) = rest.split_at(19);
-        let wall = wall.parse::<u64>().expect("a number") + later;
-        format!("{before}\"wall_unix_ns\":{wall}{after}\n")
-    };
-    (journal.lines().map(shift).collect(), now)
-}
-
-#[test]
-fn a_time_of_day_that_is_still_to_come_means_the_day_before() {
-    let (journal, now) = journal_until_now();
-    let ago = |minutes| now.before(Duration::from_mins(minutes));
-    let ahead = |minutes| now.after(Duration::from_mins(minutes));
-
-    for (command, times) in [
-        // An afternoon's questions about the night.
-        ("why", &[("--at", ago(750))][..]),
-        ("state", &[("--at", ago(750))]),
-        ("state", &[("--at", ago(750)), ("--diff", ago(730))]),
-        ("merge", &[("--since", ago(1200))]),
-        ("merge", &[("--until", ago(750))]),
-        ("merge", &[("--since", ago(800)), ("--until", ago(750))]),
-        // A time that is rounded up, and a period that has begun, are today's.
-        ("state", &[("--at", ahead(5))]),
-        ("merge", &[("--since", ago(60)), ("--until", ahead(60))]),
-    ] {
-        let answer = |format: fn(Moment) -> String| {
-            let flags: Vec<_> =
-                times.iter().map(|(flag, at)| format!("{flag}={}", format(*at))).collect();
-            let words: Vec<_> =
-                [command].into_iter().chain(flags.iter().map(String::as_str)).collect();
-            run_on(&words, &[("a", journal.as_bytes())])
-        };
-        let dated = answer(|at| at.to_string());
-        assert_eq!(answer(Moment::clock), dated, "{command} {times:?}");
-    }
 }
 
 /// In these spans the clock of b is 2 s ahead.
