@@ -1,15 +1,13 @@
 //! A time without a date gives the answer of the dated time that the user means.
 
-use std::time::Duration;
-
 use hustings_trace::internal::explain::Moment;
 
 use super::files::run_on;
 use crate::support::samples::plain;
 
-/// Returns a journal whose last event has just happened, and the time of that event.
-fn journal_until_now() -> (String, Moment) {
-    let journal = plain("a.journal.gz");
+/// Returns a sample, shifted so that its last event has just happened, and the time of that event.
+fn journal_until_now(sample: &str) -> (String, Moment) {
+    let journal = plain(sample);
     let (_, events, _) = run_on(&["merge", "--json"], &[("a", journal.as_bytes())]);
     let last: serde_json::Value =
         serde_json::from_str(events.lines().last().expect("an event")).expect("JSON");
@@ -30,7 +28,7 @@ fn journal_until_now() -> (String, Moment) {
 /// Runs each case with dates, and again without those of the flags in `bare`. A time is given in
 /// minutes from now.
 fn assert_dates_are_implied(bare: &[&str], cases: &[(&str, &[(&str, i64)])]) {
-    let (journal, now) = journal_until_now();
+    let (journal, now) = journal_until_now("a.journal.gz");
 
     for (command, times) in cases {
         let answer = |bare: &[&str]| {
@@ -99,13 +97,10 @@ fn the_second_time_takes_its_day_from_the_first() {
 
 #[test]
 fn the_part_of_a_period_that_is_still_to_come_is_no_silence() {
-    let (journal, now) = journal_until_now();
-    let until = now.after(Duration::from_hours(5)).to_string();
-    // Without its end, the journal is that of a member that runs.
-    let running: String =
-        journal.split_inclusive('\n').filter(|line| !line.contains("\"stopped\"")).collect();
+    let (journal, _) = journal_until_now("default_timing.journal.gz");
 
-    let (_, out, err) = run_on(&["why", "--until", &until], &[("a", running.as_bytes())]);
+    let (_, out, err) = run_on(&["why", "--until", "now+5h"], &[("a", journal.as_bytes())]);
 
-    assert!(err.is_empty() && !out.contains("NO SIGN OF LIFE"), "{out}{err}");
+    assert!(out.contains("HEALTHY: work is running on n2"), "{out}{err}");
+    assert!(!out.contains("NO SIGN OF LIFE for 5 h"), "{out}");
 }
