@@ -99,9 +99,9 @@ def test_a_frozen_holder_is_replaced_and_confirms_nothing_when_it_resumes(lab, c
 
 
 def test_alive_keeps_the_leadership_and_work_without_progress_is_asked_to_stop(lab, client):
-    member = lab.member(SHORT_LEASE, "--work-timeout=500ms")
+    member = lab.member(SHORT_LEASE, f"--work-timeout={SHORT_LEASE_SECONDS}s")
     holder, fence = lead(lab, client.command, member)
-    until = now() + 1.9
+    until = now() + 2 * SHORT_LEASE_SECONDS
     while now() < until:
         holder.ask("alive")
         assert holder.ask("sleep", 0.1)
@@ -212,8 +212,10 @@ def test_a_client_that_shuts_down_finishes_its_job_and_releases(lab, client):
     assert successor.is_silent(0.2)
     assert holder.ask("confirm") and not holder.was_cancelled
     holder.tell("return")
-    assert holder.process.wait(TIMEOUT) == 0
     assert successor.receive()["fence"] > fence
+    # The successor never renews, so its lease could lapse while the holder exits.
+    successor.request("release")
+    assert holder.process.wait(TIMEOUT) == 0
     assert not member.work()["failures"]
 
 
