@@ -2,7 +2,7 @@
 //!
 //! A time without a date is the one nearest to the newest record. It may be later than that record,
 //! because dead members record nothing. But if it is still to come, it means the day before.
-//! Of two times, one without a date takes its day from the other.
+//! `--since` and `--until` take a missing date from each other, and `--diff` takes it from `--at`.
 
 use std::cell::LazyCell;
 use std::time::Duration;
