@@ -35,8 +35,8 @@ from database import PATIENCE
 HERE = Path(__file__).parent
 RUST = ["sqlx", "tokio-postgres"]
 DRIVERS = [*RUST, "psycopg", "asyncpg", "pg"]
-# The commit of release 0.2.0. As a driver, it is that release's Python package with psycopg.
-RELEASE = "428600d5"
+# The commit of release 0.3.0. As a driver, it is that release's Python package with psycopg.
+RELEASE = "e7fce0eb"
 # As a driver, this is the manual's SQL recipe with psycopg. It has no shared mode and no attempts.
 RECIPE = "recipe"
 
