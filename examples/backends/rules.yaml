@@ -102,7 +102,12 @@ groups:
           or on (raft_cluster_id, raft_group_id, raft_condition_kind)
           max without (raft_node_id, raft_job_name) (raft:condition{raft_condition_kind=~"work_.*|leads_without_work|commit_stalled"})
           or ignoring (severity) label_replace(
-            label_replace(max by (raft_cluster_id, raft_group_id) (raft:leads - ignoring (raft_role) raft_work_running) > 0, "severity", "page", "", ""),
+            label_replace(
+              max by (raft_cluster_id, raft_group_id) (raft:leads - ignoring (raft_role) raft_work_running) > 0
+              # A blocked application runs no work either, but the member knows whether it has time left.
+              unless on (raft_cluster_id, raft_group_id) raft:condition{raft_condition_kind="work_stalled"},
+              "severity", "page", "", ""
+            ),
             "raft_condition_kind", "leads_without_work", "", ""
           )
         labels:

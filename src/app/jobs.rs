@@ -156,6 +156,9 @@ impl Job {
     /// Sets the longest attempt of a scheduled job, or the longest time between two calls of
     /// [`Leadership::alive`] in a continuous one. Past it, the job's future is dropped, and the
     /// attempt has failed. Without this, the member's `work_timeout` applies to the job.
+    ///
+    /// A continuous job also gets this time to stop in a [move that can
+    /// wait](crate::guide::schedules#moves-that-can-wait), such as `hustings drain`.
     pub fn timeout(mut self, limit: Duration) -> Job {
         self.timeout = Some(limit);
         self

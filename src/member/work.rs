@@ -11,7 +11,7 @@
 //! | `watchdog` | ends the lease in time, even if the driver is blocked |
 //! | `link`, `news` | the work's messages to its group, such as how a run ended |
 //! | `supervisor` | decides when the work starts, and what its end means; the driver owns it |
-//! | `run_gate` | delays a handover without a deadline until no scheduled run is active |
+//! | `run_gate` | delays a handover without a deadline until no run or consumer is active |
 //! | `stay` | keeps a stopping member as a follower while the application finishes its answers |
 //! | `restart` | whose turn it is to be restarted for stuck work |
 //! | `choices`, `loss_cause` | public types |

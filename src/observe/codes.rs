@@ -185,6 +185,23 @@ codes! {
         Lease "lease",
         /// A usable job table with room for it.
         Table "table",
+        /// The end of the leader's set-up.
+        SetUp "set_up",
+    }
+}
+
+codes! {
+    /// What asks for a move of leadership that waits for the jobs.
+    #[non_exhaustive]
+    MoveCode {
+        /// `hustings drain`.
+        Drain "drain",
+        /// `hustings transfer` or `hustings trial`.
+        Transfer "transfer",
+        /// The return to a preferred member.
+        Failback "failback",
+        /// The balancing of groups.
+        Balance "balance",
     }
 }
 

@@ -15,6 +15,7 @@ use std::time::Duration;
 
 use crate::observe::clock_offset::ClockOffset;
 use crate::observe::codes::ConditionCause;
+use crate::observe::job_table::WallTime;
 use crate::raft::config::Timing;
 use crate::raft::message::{CallError, Identity, Reason};
 use crate::raft::types::{ClusterId, Millis, NodeId, Time};
@@ -47,6 +48,8 @@ pub struct Condition {
     /// The jobs whose attempts were in progress when the work died or fell silent.
     pub(crate) in_progress: Vec<String>,
     pub(crate) cause: Option<ConditionCause>,
+    /// For blocked work that has time left: when that time ends.
+    pub(crate) until: Option<WallTime>,
     /// The broken links that it concerns, each from a follower to the one that it cannot reach.
     pub(crate) links: Vec<(NodeId, NodeId)>,
 }
@@ -336,6 +339,9 @@ impl Condition {
             }
             (ConditionKind::WorkStuck, Severity::Ticket) => {
                 "work does not respond, but has time left"
+            }
+            (ConditionKind::WorkStalled, Severity::Ticket) => {
+                "the application is frozen or its event loop is blocked, but its work has time left"
             }
             _ if self.is_of_second_process() => SECOND_PROCESS_WORDS,
             _ if self.is_of_follower_disks() => FOLLOWER_DISK_WORDS,

@@ -160,6 +160,8 @@ reports! {
         blocked_jobs: Vec<String> = "blocked_jobs" "raft.condition.blocked_jobs" Sparse;
         /// the jobs whose attempts were in progress each time that the work died or fell silent
         in_progress: Vec<String> = "in_progress" "raft.condition.in_progress" Sparse;
+        /// for blocked work that has time left: when that time ends, in RFC 3339
+        until: Option<String> = "until" "raft.condition.until" Plain;
         /// the broken links between followers, as `b=c` if `b` does not reach `c`
         links: Vec<String> = "links" "raft.condition.links" Sparse;
         /// the milliseconds by which the peers' wall clocks are ahead, as `b=2000 c=-90`

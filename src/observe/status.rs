@@ -22,6 +22,7 @@ mod jobs;
 pub(crate) mod order;
 mod rating;
 mod requests;
+mod waiting_move;
 mod withheld;
 
 use std::collections::BTreeMap;
@@ -35,12 +36,13 @@ pub use jobs::{
 };
 pub(crate) use order::{NotDone, Order};
 pub use requests::{OwnRequestsStatus, RequestsStatus};
+pub use waiting_move::{AwaitedJobStatus, MoveStatus};
 pub(crate) use withheld::Reader;
 
 pub use crate::observe::code::Code;
 pub use crate::observe::codes::{
-    ApplicationCode, ConditionCause, JobAction, JobOutcome, JobReason, RequestsCode, WaitCode,
-    WorkCode, Working,
+    ApplicationCode, ConditionCause, JobAction, JobOutcome, JobReason, MoveCode, RequestsCode,
+    WaitCode, WorkCode, Working,
 };
 use crate::observe::conditions::{ConditionKind, Severity};
 use crate::observe::observer::DiskState;
@@ -114,6 +116,9 @@ pub struct Status {
     /// The open orders about jobs and the latest others, oldest first. Absent in JSON if empty.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub job_orders: Vec<JobOrderStatus>,
+    /// The move of its leadership that waits for the jobs. Absent in JSON if none does.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub waiting_move: Option<MoveStatus>,
     /// Its [drain limit](crate::ElectorBuilder::drain_limit), in milliseconds.
     #[serde(default)]
     pub drain_limit_ms: Option<u64>,
@@ -305,6 +310,10 @@ pub struct ConditionStatus {
     /// in JSON if empty.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub in_progress: Vec<String>,
+    /// For blocked work that has time left: when that time ends, in RFC 3339. Absent in JSON
+    /// otherwise.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub until: Option<String>,
     /// The other nodes that it names. Absent in JSON if empty.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub peers: Vec<NodeId>,

@@ -21,7 +21,7 @@ pub use losses::{Loss, Losses, repeat};
 pub(crate) use situation::only;
 pub use situation::{Case, Restart, Situation};
 pub(crate) use work::{
-    AWAIT_RECOVERY, END_BLOCK, ROLL_BACK, find_block, find_killer, name_suspects,
+    AWAIT_RECOVERY, ROLL_BACK, end_block, find_block, find_killer, name_suspects,
 };
 
 use crate::printable;

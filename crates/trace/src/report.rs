@@ -187,6 +187,7 @@ fn condition_of(condition: &reports::Condition, names: &mut Names) -> Condition 
         jobs: condition.jobs.iter().map(|job| names.get(job)).collect(),
         blocked_jobs: condition.blocked_jobs.iter().map(|job| names.get(job)).collect(),
         in_progress: condition.in_progress.iter().map(|job| names.get(job)).collect(),
+        until: condition.until.as_deref().map(Into::into),
         links: links.map(|(from, to)| (names.get(from), names.get(to))).collect(),
         clocks_ahead_ms: clocks
             .filter_map(|(node, ahead)| Some((names.get(node), ahead.parse().ok()?)))

@@ -315,6 +315,7 @@ fn condition() -> Condition {
         jobs: words("sync mail"),
         blocked_jobs: words("sync"),
         in_progress: words("mail"),
+        until: Some("2027-01-10T12:00:00Z".into()),
         links: words("b=c"),
         clocks_ahead_ms: words("b=-800"),
     }

@@ -24,9 +24,6 @@ use crate::member::work::session::{OwnedSession, Session};
 use crate::observe::job_table::{Outcome, Reason, WallTime};
 use crate::raft::types::{Time, TraceContext};
 
-/// The limit of a set-up for which the user has declared none. No member admits requests meanwhile.
-const SET_UP_LIMIT: Duration = Duration::from_secs(30);
-
 /// The permission to run one attempt. The leadership lasts until it is ended or dropped.
 #[derive(Debug)]
 #[non_exhaustive]
@@ -79,9 +76,14 @@ pub(super) struct Running {
     pub(super) start: Start,
     pub(super) span: AttemptSpan,
     session: Arc<Session>,
+    began_at: Time,
     limit: Option<Limit>,
-    /// The longest time without progress in the set-up, if it serves requests.
+    /// The longest time without progress in the set-up, if it has one.
     set_up_limit: Option<Duration>,
+    /// The timeout of a consumer, which is a continuous job that declares one.
+    consumer_timeout: Option<Duration>,
+    /// When a waiting move asked it to stop.
+    asked_at: Option<Time>,
     /// When a continuous job that was asked to stop is cancelled.
     stop_by: Time,
     /// Why it was cancelled.
@@ -97,9 +99,7 @@ pub(super) struct Running {
 
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(super) enum Stage {
-    Running {
-        since: Time,
-    },
+    Running,
     Cancelled {
         at: Time,
     },
@@ -228,23 +228,26 @@ impl Running {
             endings,
             owner: Some((owner, claim)),
         };
-        let stage = Stage::Running { since: session.lease.now() };
         let set_up_default = match lead.session.timeout {
             Some((timeout, OnStall::HandOver)) => timeout,
-            _ => SET_UP_LIMIT,
+            _ => OWN_TIME_DEFAULT,
         };
+        let set_up = serving.filter(|it| it.has_set_up);
         let running = Running {
+            consumer_timeout: plan.jobs[start.job].consumer_timeout(),
+            asked_at: None,
+            began_at: session.lease.now(),
             start,
             span: span.clone(),
             session,
             limit,
-            set_up_limit: serving.map(|it| it.set_up_limit.unwrap_or(set_up_default)),
+            set_up_limit: set_up.map(|it| it.set_up_limit.unwrap_or(set_up_default)),
             stop_by: Time::NEVER,
             cancellation: None,
             is_cancelled_by_order,
             silent_since: None,
             is_awaited: false,
-            stage,
+            stage: Stage::Running,
         };
         Some((running, attempt))
     }
@@ -266,9 +269,7 @@ impl Running {
     /// never end. Otherwise it gets the drain limit, and its retry starts on the next leader before
     /// anything is stuck there.
     pub(super) fn delays_handover(&self, stuck_at: Time, now: Time) -> bool {
-        let (Stage::Running { since }, Some(_)) = (self.stage, self.start.due) else {
-            return false;
-        };
+        let Some(since) = self.run_began_at() else { return false };
 
         let is_recent = now.since(stuck_at) < OWN_TIME_DEFAULT;
         if since <= stuck_at {
@@ -282,11 +283,13 @@ impl Running {
     /// `is_stopping`: leadership is about to move, which waits for no cancelled work's own time.
     pub(super) fn deadline(&self, is_stopping: bool) -> Time {
         match (self.stage, self.limit) {
-            (Stage::Running { since }, Some(Limit::Duration(limit))) => since + limit,
-            (Stage::Running { .. }, Some(Limit::Silence(limit))) => {
+            (Stage::Running, Some(Limit::Duration(limit))) => self.began_at + limit,
+            (Stage::Running, Some(Limit::Silence(limit))) => {
                 self.stop_by.min(self.session.alive_at() + limit)
             }
-            (Stage::Running { .. }, None) => self.stop_by.min(self.set_up_deadline()),
+            (Stage::Running, None) => {
+                self.stop_by.min(self.set_up_deadline().unwrap_or(Time::NEVER))
+            }
             (Stage::Cancelled { at }, _) => {
                 // A process that another run blocks cannot even learn of the cancellation.
                 let cancelled_at = at.max(self.session.may_block_until());
@@ -299,11 +302,37 @@ impl Running {
         }
     }
 
-    fn set_up_deadline(&self) -> Time {
-        match (self.session.set_up_alive_at(), self.set_up_limit) {
-            (Some(alive_at), Some(limit)) => alive_at + limit,
-            _ => Time::NEVER,
+    /// When its set-up times out, while that runs.
+    pub(super) fn set_up_deadline(&self) -> Option<Time> {
+        Some(self.session.set_up_alive_at()? + self.set_up_limit?)
+    }
+
+    pub(super) fn awaits_set_up(&self) -> bool {
+        self.set_up_limit.is_some() && !self.session.has_set_up()
+    }
+
+    /// When it began, if it is a scheduled run that has not been cancelled.
+    pub(super) fn run_began_at(&self) -> Option<Time> {
+        (self.stage == Stage::Running && self.start.due.is_some()).then_some(self.began_at)
+    }
+
+    /// Since when an ordered move would have waited for it: a run's start, or a consumer's stop.
+    pub(super) fn awaited_since(&self) -> Option<Time> {
+        match self.stage {
+            Stage::Stuck { .. } => None,
+            _ if self.start.due.is_some() => Some(self.began_at),
+            _ => self.asked_at,
         }
+    }
+
+    /// The time that an ordered move gives it to stop, if it is a consumer that can still end.
+    pub(super) fn time_to_stop(&self) -> Option<Duration> {
+        self.consumer_timeout.filter(|_| self.stuck_since().is_none())
+    }
+
+    /// When it is cancelled, if it is a continuous job that was asked to stop.
+    pub(super) fn stop_by(&self) -> Option<Time> {
+        (self.stop_by != Time::NEVER).then_some(self.stop_by)
     }
 
     /// Whether it is an attempt of a scheduled run that can still end.
@@ -326,6 +355,12 @@ impl Running {
             self.session.ask_to_stop(LossCause::WorkEnded);
             self.stop_by = self.stop_by.min(deadline);
         }
+    }
+
+    /// The `limit` counts from the first request. A job that ignores it may go on reporting progress.
+    pub(super) fn ask_to_stop_for_move(&mut self, now: Time, limit: Duration) {
+        self.asked_at.get_or_insert(now);
+        self.ask_to_stop(now + limit);
     }
 
     /// Cancels the attempt, which has passed its deadline.

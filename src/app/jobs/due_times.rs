@@ -3,8 +3,8 @@
 //! A leader cannot tell whether its clock is behind or its predecessor's was ahead. So the table
 //! keeps the ranges of due times that have started, and a leader only starts one outside them.
 //!
-//! A job is *held* while a handover keeps it from starting. Its due times are then made up one by
-//! one. After other delays only the newest runs, and the rest are *missed*.
+//! A job is *held* while a handover or a set-up keeps it from starting. Its due times are then made
+//! up one by one. After other delays only the newest runs, and the rest are *missed*.
 
 use std::time::Duration;
 
@@ -82,18 +82,18 @@ impl Entry {
         self.record_loss(missed, schedule);
     }
 
-    /// Begins a run for the newest due time, or for the oldest if the job `makes_up` its backlog.
-    /// `next` must have passed. Returns the number of due times that are missed.
+    /// Begins a run for the newest due time up to `latest`, or else for `next`, which must have
+    /// passed. Returns the number of due times that are missed.
     pub(super) fn begin_run(
         &mut self,
         schedule: &Schedule,
         now: WallTime,
-        makes_up: bool,
+        latest: WallTime,
         term: u64,
         job_count: usize,
     ) -> u64 {
         let oldest = self.next.unwrap_or(now);
-        let due = if makes_up { oldest } else { schedule.newest(now).max(oldest) };
+        let due = if latest > oldest { schedule.newest(latest).max(oldest) } else { oldest };
         let missed = schedule.count(oldest, due, COUNT_MAX / job_count);
 
         if self.ran.is_empty() && missed > 0 {
@@ -133,7 +133,8 @@ impl Entry {
 
     /// Records that a draining leader does not start this job when it is due, so that its
     /// successor makes up every due time. Returns whether the entry has changed.
-    pub(super) fn hold(&mut self, schedule: &Schedule, now: WallTime) -> bool {
+    /// `was_held`: this leader has held the job since it last recorded that, however long ago.
+    pub(super) fn hold(&mut self, schedule: &Schedule, now: WallTime, was_held: bool) -> bool {
         let Some(next) = self.next else { return false };
         let is_fresh = self.held.is_some_and(|held| now.since(held) < HOLD_INTERVAL);
 
@@ -147,14 +148,14 @@ impl Entry {
         // A second due time may pass during a slow commit. One that passed long ago, or during the
         // job's last run, shows downtime or an overrun instead.
         let was_on_time = self.at < Some(second_due) && now.since(second_due) <= HANDOVER_MAX;
-        let must_catch_up = self.is_held(now) || was_on_time;
+        let must_catch_up = was_held || self.is_held(now) || was_on_time;
         if must_catch_up {
             self.held = Some(now);
         }
         must_catch_up
     }
 
-    /// Whether a leader has just held the job back. After downtime, it counts as not held.
+    /// Whether a leader has just held the job back. Otherwise downtime has followed the hold.
     pub(super) fn is_held(&self, now: WallTime) -> bool {
         self.held.is_some_and(|held| now.since(held).max(held.since(now)) <= HANDOVER_MAX)
     }

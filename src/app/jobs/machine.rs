@@ -72,6 +72,8 @@ struct Slot {
     streak: Option<FailureStreak>,
     /// Its last attempt has an outcome, but its code still runs.
     is_stuck: bool,
+    /// A waiting move has asked this consumer to stop, and it does not start again.
+    is_held: bool,
     /// Set while its past due times are made up.
     catch_up: Option<CatchUp>,
     /// Until when a run under an earlier leader kept it from its due times, and the reason.
@@ -207,6 +209,19 @@ impl Machine {
     /// Whether a scheduled run is in progress, or its start is being committed.
     pub(super) fn has_runs(&self) -> bool {
         self.slots.iter().any(|slot| slot.spec.schedule.is_some() && slot.started().is_some())
+    }
+
+    /// Whether a consumer runs, or its start is being committed.
+    pub(super) fn has_consumers(&self) -> bool {
+        self.slots.iter().any(|it| it.spec.consumer_timeout().is_some() && it.started().is_some())
+    }
+
+    pub(super) fn hold_consumer(&mut self, job: usize) {
+        self.slots[job].is_held = true;
+    }
+
+    pub(super) fn release_consumers(&mut self) {
+        self.slots.iter_mut().for_each(|slot| slot.is_held = false);
     }
 
     /// The jobs for which the table has no room.

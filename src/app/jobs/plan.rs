@@ -57,10 +57,18 @@ pub(super) struct Spec {
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Serving {
     pub(super) has_check: bool,
+    pub(super) has_set_up: bool,
     /// The time that open requests get once the job is asked to stop.
     pub(super) finish_limit: Duration,
     /// The job's timeout, which applies only to its set-up.
     pub(super) set_up_limit: Option<Duration>,
+}
+
+impl Spec {
+    /// The timeout of a *consumer*: a continuous job that declares one, and gets it in an ordered move.
+    pub(super) fn consumer_timeout(&self) -> Option<Duration> {
+        if self.schedule.is_some() { None } else { self.timeout }
+    }
 }
 
 impl Plan {

@@ -1,7 +1,8 @@
 //! Decides whether and when a run starts again. This is the table in `docs/jobs.md`.
 //!
 //! Limits on starts, planned stops and crashes always end a run. Within them, a run with
-//! `retry_for` gets `ATTEMPTS_DEFAULT` attempts at any time, and more while that time lasts.
+//! `retry_for` gets `ATTEMPTS_DEFAULT` attempts at any time, and more while that time lasts. Only
+//! the end of an attempt ends a run, so a retry that a move, a pause or downtime delays still starts.
 //!
 //! The first backoff is a twentieth of the period, and at least 100 ms. With `retry_for`, it is at
 //! most 10 s after a failure. A backoff continues across a change of leader.
@@ -82,7 +83,7 @@ impl Budget {
     }
 
     /// Whether the run has only its `retry_for` time left, and the next run is due, which ends it.
-    pub(super) fn has_expired(self, now: WallTime) -> bool {
+    fn has_expired(self, now: WallTime) -> bool {
         !self.may_retry_at_any_time() && now >= self.next_due
     }
 

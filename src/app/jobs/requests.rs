@@ -75,7 +75,8 @@ const SECOND_CHECK: &str = "this member has a second health check: call `Request
 ///   stays even if all its other jobs fail. Without one, it hands over only to a member whose work
 ///   has not failed in the last ten minutes.
 /// - After `hustings job pause ADDRESS requests`, requests are refused until `resume`, and until
-///   the open ones have ended.
+///   the open ones have ended. A leader that begins meanwhile runs no set-up, so if you have one,
+///   its other jobs wait for the `resume` too.
 ///
 /// # Gaps
 ///
@@ -155,16 +156,18 @@ impl Requests {
         requests
     }
 
-    /// Runs `set_up` on each new leader before it admits requests, once its check has passed. Enter
-    /// the fence there, and load the state that the handlers need. It is dropped if the leadership
-    /// ends first. Call this before [`job`](Self::job).
+    /// Runs `set_up` on each new leader before it admits requests or starts any other job, once its
+    /// check has passed. Enter the fence there, and load the state that the handlers and jobs need.
+    /// It is dropped if the leadership ends first. Call this before [`job`](Self::job).
+    ///
+    /// The runs that become due during the set-up start after it, each with its whole timeout.
     ///
     /// An error, a panic or a hang is a failure of the job `requests`, and another member gets the
     /// work. If none is left to try, the set-up is repeated here.
     ///
     /// A set-up hangs if it does not end, or call [`Leadership::alive`], within the
-    /// [`timeout`](Job::timeout) of its job. The default is the member's `work_timeout`, or else 30 s.
-    /// Keep it below the time for which your handlers wait, or a hung set-up fails requests.
+    /// [`timeout`](Job::timeout) of its job. The default is the member's `work_timeout`, or else five
+    /// minutes. Keep it below the time for which your handlers wait, or a hung set-up fails requests.
     pub fn with_set_up<F, Fut>(mut self, set_up: F) -> Requests
     where
         F: Fn(Leadership) -> Fut + Send + Sync + 'static,
@@ -332,6 +335,7 @@ impl Requests {
 
         spec.serving = Some(Serving {
             has_check: checks > 0,
+            has_set_up: self.set_up.is_some(),
             finish_limit: self.finish_limit,
             set_up_limit: spec.timeout.take(),
         });

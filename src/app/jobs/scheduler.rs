@@ -8,6 +8,7 @@
 mod handover;
 mod orders;
 mod requests;
+mod waiting_move;
 mod waits;
 
 use std::collections::BTreeMap;
@@ -57,8 +58,9 @@ struct Scheduler<'a> {
     /// The orders that wait for the write in flight.
     accepted: Vec<orders::Accepted>,
     last_failures: BTreeMap<usize, WorkFailure>,
-    /// Since when an ordered move of leadership has waited for scheduled runs.
-    move_wanted_since: Option<Time>,
+    waiting_move: Option<waiting_move::WaitingMove>,
+    /// The job that serves requests has a set-up, which has not ended yet.
+    awaits_set_up: bool,
     /// The attempts that the last proposal allowed, and whether a move or a stop was ordered.
     admitted: (Admission, bool),
     waits: Vec<waits::Tracked>,
@@ -127,6 +129,7 @@ pub async fn schedule(
             () = attempts.closed(), if was_open => {}
             () = lead.session.lease.cut_off.cancelled(), if !was_cut_off => {}
             () = lead.handle.orders.arrival() => {}
+            () = lead.handle.run_gate.move_requested() => {}
             () = requests::health_changed(&mut scheduler.health) => {}
             () = requests::gate_changed(&mut scheduler.gate_changes) => {}
             Ok(()) = scheduler.is_blocked.changed() => {}
@@ -188,7 +191,8 @@ impl<'a> Scheduler<'a> {
             endings,
             accepted: Vec::new(),
             last_failures: BTreeMap::new(),
-            move_wanted_since: None,
+            waiting_move: None,
+            awaits_set_up: plan.jobs.iter().any(|it| it.serving.is_some_and(|it| it.has_set_up)),
             admitted: (Admission::All, false),
             waits: vec![waits::Tracked::default(); plan.jobs.len()],
             has_seen_handover: false,
@@ -214,6 +218,7 @@ impl<'a> Scheduler<'a> {
 
         self.accept_orders(now);
         self.record_health();
+        self.record_set_up();
 
         for start in self.admit(now) {
             let span = AttemptSpan::begin(self.lead, &self.plan.jobs[start.job].name, &start);
@@ -425,7 +430,8 @@ impl<'a> Scheduler<'a> {
     }
 
     fn is_steady(&self, now: Now) -> bool {
-        !self.is_stopping() && self.machine.is_steady(now) && !self.has_unusual_wait()
+        let is_leaving = self.is_stopping() || self.waiting_move.is_some();
+        !is_leaving && self.machine.is_steady(now) && !self.has_unusual_wait()
     }
 
     fn wake_at(&self, now: Now) -> Time {

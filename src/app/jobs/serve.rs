@@ -97,6 +97,7 @@ impl<'a> Server<'a> {
                 if let Err(error) = set_up(self.lead.clone()).await {
                     return SetUpFailed(error);
                 }
+                self.lead.session.end_set_up();
             }
 
             self.set(match health.current() {

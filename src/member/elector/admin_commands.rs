@@ -113,6 +113,12 @@ async fn execute_now(
                     "{me} may run work again, but its handover cannot be called off: its current work still ends at the drain limit"
                 ));
             }
+            let now = elector.shared.clock.now();
+            if all.iter().any(|group| group.shared.handle.run_gate.delays_drain(now)) {
+                return Ok(format!(
+                    "{me} is not drained yet, and undrain does not call off the drain that waits for its jobs: end that command, as with Ctrl-C, unless you just have"
+                ));
+            }
             Ok(format!("{me} may run work again"))
         }
         #[cfg(feature = "jobs")]

@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use super::{Elector, Shared};
 use crate::member::driver::{Handle, Obstacle, spread};
+use crate::observe::codes::MoveCode;
 use crate::raft::config::{Config, ConfigError, Timing};
 use crate::raft::types::NodeId;
 use plan::Loads;
@@ -98,7 +99,7 @@ pub async fn balance(electors: &[Elector]) -> usize {
     let mut handed_over: Vec<(&Elector, NodeId)> = Vec::new();
     while let Some((elector, to)) = next_to_hand_over(electors, &survey, &excluded) {
         let Shared { handle, clock, .. } = &*elector.shared;
-        if !handle.run_gate.may_move(clock.now()) {
+        if !handle.run_gate.may_move(MoveCode::Balance, clock.now()) {
             clock.sleep(RUN_POLL_INTERVAL).await;
             continue;
         }

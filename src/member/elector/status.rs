@@ -92,6 +92,7 @@ impl Elector {
             requests: requests.map(|log| log.into_status(now)),
             jobs: job_statuses(&jobs, &handle.running_work, leader_term, clock.date().into()),
             job_orders: orders.map(JobOrderStatus::new).collect(),
+            waiting_move: handle.run_gate.status(now),
             drain_limit_ms: Some(millis(self.shared.options.drain_limit)),
             log_lines_dropped: crate::host::logging::lines_dropped(),
             journal_error: gauges.journal_error(),
@@ -319,6 +320,7 @@ fn condition_status(
         blocked_jobs: condition.blocked_jobs.clone(),
         cause: condition.cause.map(Code::Known),
         in_progress: condition.in_progress.clone(),
+        until: condition.until.map(|until| until.to_string()),
         peers: condition.peers.iter().map(|peer| peer.node.clone()).collect(),
     }
 }

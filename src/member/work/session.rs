@@ -101,6 +101,8 @@ pub(crate) struct Session {
     finish_limit: Option<Duration>,
     /// Set while the attempt that serves requests runs its set-up.
     set_up_alive_at: Mutex<Option<Time>>,
+    #[cfg(feature = "jobs")]
+    has_set_up: AtomicBool,
     /// Set if a hang is only recorded, and `hustings run` decides on the handover.
     hangs: OnceLock<Mutex<hang::Hangs>>,
     /// A longer sleep is logged, because it would count as a stall.
@@ -186,6 +188,8 @@ impl Session {
             own_time: OwnTime::new(limit),
             finish_limit: None,
             set_up_alive_at: Mutex::default(),
+            #[cfg(feature = "jobs")]
+            has_set_up: AtomicBool::new(false),
             hangs: OnceLock::new(),
             who: guard.who.clone(),
             lease: guard.lease.clone(),

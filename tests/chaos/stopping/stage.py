@@ -16,6 +16,7 @@ HERE = Path(__file__).resolve().parent
 EMBEDDED = str(Path(PROGRAM).parent / "examples/embedded")
 # Cancelled work gets as long to end, in place of the usual 10 s.
 DRAIN_LIMIT = 3
+FEEDER_TIMEOUT = 10
 # The limit of a wait that nothing should delay, in seconds.
 PATIENCE = 30
 NODES = ("a", "b", "c")
@@ -43,9 +44,9 @@ class Stage:
         Path("notes").touch()
 
     def start(self, plan: str, **variables: str) -> None:
-        """Starts the members with the jobs of `plan`, which `worker.py` describes."""
+        """Starts the members with the jobs of `plan` and the feeder, which `worker.py` describes."""
         self._environment = variables | {
-            "PLAN": plan,
+            "PLAN": f"{plan} feeder,wait,{FEEDER_TIMEOUT}",
             "HUSTINGS_CLUSTER": "table",
             "HUSTINGS_PEERS": ",".join(f"{node}={self.address(node)}" for node in NODES),
             "HUSTINGS_DRAIN_LIMIT": f"{DRAIN_LIMIT}s",
@@ -81,10 +82,13 @@ class Stage:
     def leader(self) -> str | None:
         return next((node for node in NODES if self.probe(node, "/leader")), None)
 
-    def stuck(self, node: str) -> str | None:
-        """Returns the severity of the member's condition `work_stuck`, if it has that."""
+    def severity(self, node: str, kind: str) -> str | None:
+        """Returns the severity of the member's condition, if it has that."""
         conditions = self.status(node)["conditions"]
-        return next((it["severity"] for it in conditions if it["kind"] == "work_stuck"), None)
+        return next((it["severity"] for it in conditions if it["kind"] == kind), None)
+
+    def stuck(self, node: str) -> str | None:
+        return self.severity(node, "work_stuck")
 
     def command(self, *words: str) -> subprocess.Popen[bytes]:
         return self.lab.spawn("commands", [PROGRAM, *words])  # type: ignore[no-any-return]
@@ -121,7 +125,8 @@ class Stage:
     def until[T](self, condition: Callable[[], T | None], what: str, after: float = 0) -> T:
         return poll(condition, f"until {what}", after + PATIENCE, 0.1)
 
+    def output(self, *words: str) -> str:
+        return subprocess.run([PROGRAM, *words], check=False, capture_output=True, text=True).stdout
+
     def why(self) -> str:
-        return subprocess.run(
-            [PROGRAM, "why", "data"], check=False, capture_output=True, text=True
-        ).stdout
+        return self.output("why", "data")

@@ -1,15 +1,21 @@
-"""Each way in which docs/work.md says that work is stopped, for each way of running work."""
+"""Each way in which docs/work.md says that work is stopped, for each way of running work.
+
+Each row also has the job `feeder`, a healthy consumer that takes two drain limits to stop. A command
+is one job, and so has none.
+"""
 
 import json
+import re
 import signal
 import subprocess
 import time
+from datetime import datetime
 from pathlib import Path
 
 import pytest
 from harness import Lab
 from processes import http_get, is_running
-from stage import DRAIN_LIMIT, HERE, PATIENCE, Stage
+from stage import DRAIN_LIMIT, FEEDER_TIMEOUT, HERE, PATIENCE, Stage
 
 ALL = ("rust", "command", "python", "node")
 # A command is one job, and is killed instead of getting stuck.
@@ -64,18 +70,25 @@ def stall_disk(stage, leader):
 
 
 def waits(stage, move, *flags):
-    """The run gets all the time that it needs, and then leadership moves."""
+    """The run gets all the time that it needs, then the consumer does, and leadership moves."""
     stage.start(HEALTHY, **({"HUSTINGS_FAILBACK_AFTER": "1s"} if move is failback else {}))
     run = stage.run("backup")
 
     command = move(stage, run.node, *flags)
     stage.watch_steps("backup", run, 3 * DRAIN_LIMIT)
     assert stage.leader() == run.node
+    assert [it["name"] for it in stage.status(run.node)["waiting_move"]["awaits"]] == [
+        "command" if stage.way == "command" else "backup"
+    ]
 
-    stage.finish("backup")
+    end = stage.finish("backup")
     stage.until(lambda: stage.leader() in stage.others(run.node), "leadership has moved")
     assert command is None or command.wait(PATIENCE) == 0
     assert stage.notes("backup", "start") == [run]
+
+    if stage.way != "command":
+        assert stage.last_step("feeder", run) > end.at - SLACK
+        assert [it.pid for it in stage.notes("feeder", "end")] == [run.pid]
 
 
 def cuts_off(stage, move, *flags, plan=HEALTHY, after=(0, 0), **variables):
@@ -91,6 +104,7 @@ def cuts_off(stage, move, *flags, plan=HEALTHY, after=(0, 0), **variables):
     assert after[0] + DRAIN_LIMIT - 0.5 < steps[-1] - began < after[1] + DRAIN_LIMIT + SLACK + 1
     assert command is None or command.wait(PATIENCE) == 0
     assert retry.node != run.node or move is resign
+    assert not stage.notes("feeder", "end")
 
 
 def cuts_off_for_check(stage):
@@ -174,12 +188,51 @@ def blocked_run_has_its_own_time(stage):
     assert stage.probe(run.node, "/leader")
     stage.watch_steps("backup", run, 18)
     assert stage.stuck(run.node) != "page" and stage.probe(run.node, "/live")
-    assert stage.way == "rust" or not stage.probe(run.node, "/leader")
+    if stage.way != "rust":
+        assert not stage.probe(run.node, "/leader")
+        assert stage.severity(run.node, "work_stalled") == "ticket"
+        assert_remedy_has_deadline(stage, run.node, run.at + 600)
 
     stage.finish("backup")
     stage.until(lambda: has_succeeded(stage, run.node, "backup"), "the success is recorded")
     assert stage.leader() == run.node and stage.status(run.node)["term"] == term
     assert stage.notes("backup", "start") == [run] and is_running(run.pid)
+
+
+def assert_remedy_has_deadline(stage, node, deadline):
+    for text in (stage.output("status", stage.address(node)), stage.why()):
+        remedy = re.search(r"gives up on it at (\S+) .* hustings resign", " ".join(text.split()).replace("`", ""))
+        assert remedy, text
+        assert abs(datetime.fromisoformat(remedy[1]).timestamp() - deadline) < SLACK + 1
+
+
+def trial_waits_for_a_block(stage):
+    stage.start("backup,block,600")
+    tried = stage.others(stage.leader())[0]
+    command = stage.command("trial", stage.address(tried), "--watch=1s", "--run=backup")
+
+    run = stage.start_of("backup", 1)
+    stage.watch_steps("backup", run, FEEDER_TIMEOUT - SLACK - 1)
+    assert stage.severity(tried, "work_stalled") == "ticket" and command.poll() is None
+
+    stage.finish("backup")
+    assert command.wait(PATIENCE) == 0
+
+
+def move_waits_for_a_consumer(stage, mode):
+    """The step gets the consumer's timeout, even if it blocks for longer than a silent client may."""
+    stage.start(f"consumer,{mode},120")
+    step = stage.start_of("consumer", 1)
+
+    command = drain(stage, step.node)
+    stage.watch_steps("consumer", step, SILENCE_LIMIT + 8 if mode == "block" else 4 * DRAIN_LIMIT)
+    assert stage.notes("consumer", "start") == [step]
+    assert "job consumer (asked to stop" in stage.lab.logs() and "of at most" not in stage.lab.logs()
+
+    end = stage.finish("consumer")
+    assert command.wait(PATIENCE) == 0
+    successor = stage.start_of("consumer", 2)
+    assert end.pid == step.pid and successor.node != step.node and is_running(step.pid)
 
 
 def blocked_run_ends_at_its_timeout(stage):
@@ -218,14 +271,14 @@ def long_poll_survives_a_transfer(stage):
     stage.start("consumer,deaf,120")
     poll = stage.start_of("consumer", 1)
 
-    transfer(stage, poll.node)
+    transfer(stage, poll.node, "--now")
     assert stage.start_of("consumer", 2).node != poll.node
     stage.watch_steps("consumer", poll, 4 * DRAIN_LIMIT)
     assert stage.stuck(poll.node) == "ticket" and stage.probe(poll.node, "/live")
 
     stage.finish("consumer")
     stage.until(lambda: not stage.stuck(poll.node), "the ticket has ended")
-    assert transfer(stage, poll.node, f"--to-member={poll.node}").wait(PATIENCE) == 0
+    assert transfer(stage, poll.node, f"--to-member={poll.node}", "--now").wait(PATIENCE) == 0
     assert stage.start_of("consumer", 3).pid == poll.pid
 
 
@@ -276,6 +329,16 @@ def await_kill(stage, job, start):
         stage.until(lambda: kill in stage.why(), "`why` names the kill")
 
 
+def assert_feeder_goes_on(stage):
+    """The consumer works again, and has never made a step after the next attempt's start."""
+    now = time.time()
+    stage.until(lambda: stage.notes("feeder", "step")[-1].at > now, "the feeder works")
+
+    starts = stage.notes("feeder", "start")
+    for step in stage.notes("feeder", "step"):
+        assert max(it for it in starts if it.at <= step.at).pid == step.pid
+
+
 def has_succeeded(stage, node, name):
     return any(it["name"] == name and it.get("last_success") for it in stage.status(node)["jobs"])
 
@@ -285,6 +348,9 @@ TABLE = {
     "drain": (ALL, waits, drain),
     "trial": (ALL, waits, trial),
     "failback": (ALL, waits, failback),
+    "drain in a step": (FUNCTIONS, move_waits_for_a_consumer, "wait"),
+    "drain in a blocked step": (("python", "node"), move_waits_for_a_consumer, "block"),
+    "trial of a block": (("python", "node"), trial_waits_for_a_block),
     "SIGTERM": (ALL, cuts_off, sigterm),
     "resign": (ALL, cuts_off, resign),
     "transfer --now": (ALL, cuts_off, transfer, "--now"),
@@ -319,6 +385,9 @@ def test_the_table(row, way):
     _, check, *arguments = TABLE[row]
     with Lab() as lab:
         try:
-            check(Stage(lab, way), *arguments)
+            stage = Stage(lab, way)
+            check(stage, *arguments)
+            if way != "command" and check is not ends_with_the_lease:
+                assert_feeder_goes_on(stage)
         finally:
             print(lab.logs())

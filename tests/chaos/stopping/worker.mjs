@@ -10,6 +10,7 @@ const require = createRequire(new URL("../../../clients/node/", import.meta.url)
 const { Job, whileLeader } = require("hustings");
 
 const STEP_MS = 200;
+const SAVE_MS = 6000;
 
 function note(job, event, pid = process.pid) {
   fs.appendFileSync("notes", `${Date.now() / 1000} ${process.env.HUSTINGS_ID} ${pid} ${job} ${event}\n`);
@@ -35,8 +36,21 @@ async function work(name, mode, lead) {
   while (name === "consumer" && (await lead.sleep(STEP_MS))) lead.alive();
 }
 
+async function feed(lead) {
+  note("feeder", "start");
+  while (await lead.sleep(STEP_MS)) {
+    note("feeder", "step");
+    lead.alive();
+  }
+
+  await delay(SAVE_MS, undefined, { signal: lead.signal });
+  note("feeder", "end");
+}
+
 function declare(spec) {
   const [name, mode, timeout] = spec.split(",");
+  if (name === "feeder") return new Job(name, feed, { timeout: timeout * 1000 });
+
   const schedule = name === "consumer" ? undefined : "@yearly";
   return new Job(name, (lead) => work(name, mode, lead), { schedule, timeout: timeout * 1000 });
 }

@@ -3,6 +3,7 @@
 `PLAN` lists the jobs as NAME,MODE,TIMEOUT_SECONDS. The job `consumer` is continuous, and the others
 run when they are ordered. An attempt works until the file `NAME.done` exists, and notes its steps.
 In the mode `wait` it can be cancelled, in `deaf` it cannot, and in `block` it blocks the event loop.
+The job `feeder` is a healthy consumer, which needs `SAVE` seconds once it is asked to stop.
 """
 
 import asyncio
@@ -14,6 +15,7 @@ from pathlib import Path
 import hustings
 
 STEP = 0.2
+SAVE = 6
 
 
 def note(job: str, event: str, pid: int | None = None) -> None:
@@ -29,7 +31,20 @@ def goes_on(job: str) -> bool:
     return not is_done
 
 
+async def feed(lead: hustings.Leadership) -> None:
+    note("feeder", "start")
+    while await lead.sleep(STEP):
+        note("feeder", "step")
+        lead.alive()
+
+    await asyncio.sleep(SAVE)
+    note("feeder", "end")
+
+
 def declare(name: str, mode: str, timeout: str) -> hustings.Job:
+    if name == "feeder":
+        return hustings.Job(name, feed, timeout=float(timeout))
+
     def blocking(lead: object) -> None:
         note(name, "start")
         with subprocess.Popen(["sleep", "600"], start_new_session=True) as child:

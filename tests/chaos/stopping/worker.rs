@@ -10,6 +10,7 @@ use hustings::jobs::{Job, Requests};
 use hustings::{BoxError, Leadership, Service, Settings};
 
 const STEP: Duration = Duration::from_millis(200);
+const SAVE: Duration = Duration::from_secs(6);
 
 #[derive(Clone)]
 struct Work {
@@ -35,6 +36,7 @@ pub(crate) async fn run(plan: &str) -> Result<(), BoxError> {
                 let check = move || work.clone().check();
                 Requests::with_check(service.elector(), check).job()
             }
+            "feeder" => Job::continuous(job, move |lead| work.clone().feed(lead)).timeout(timeout),
             "consumer" => Job::continuous(job, move |lead| work.clone().run(lead)).timeout(timeout),
             _ => Job::scheduled(job, "@yearly", move |lead, _| work.clone().run(lead))
                 .timeout(timeout),
@@ -64,6 +66,17 @@ impl Work {
             lead.alive();
         }
         Ok(())
+    }
+
+    async fn feed(self, lead: Leadership) -> Result<(), BoxError> {
+        self.note("start")?;
+        while lead.sleep(STEP).await.is_ok() {
+            self.note("step")?;
+            lead.alive();
+        }
+
+        tokio::time::sleep(SAVE).await;
+        self.note("end")
     }
 
     async fn check(self) -> Result<(), BoxError> {

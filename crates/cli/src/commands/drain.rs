@@ -22,7 +22,7 @@ pub(crate) struct Arguments {
     /// Drain even if no other member can run the work; the work then stops. Implies --now.
     #[arg(long)]
     force: bool,
-    /// Give the runs in progress only the member's drain limit, and then cut them off.
+    /// Give the jobs in progress only the member's drain limit, and then cut them off.
     #[arg(long)]
     now: bool,
 }

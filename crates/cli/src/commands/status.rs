@@ -147,6 +147,7 @@ fn print_facts(group: &Group, health: &Health, out: &mut dyn Write) -> io::Resul
     writeln!(out, "  {health}")?;
 
     let mut lines = Vec::from_iter(health.progress());
+    lines.extend(group.reporter().and_then(summary::jobs::waiting_move));
     lines.extend(history(group, health));
     if !health.has_problem() {
         lines.extend(routine(group));

@@ -16,7 +16,7 @@ pub(crate) struct Arguments {
     /// The new leader [default: the current leader chooses].
     #[arg(long, value_name = "MEMBER")]
     to_member: Option<NodeId>,
-    /// Give the runs in progress only the leader's drain limit, and then cut them off.
+    /// Give the jobs in progress only the leader's drain limit, and then cut them off.
     #[arg(long)]
     now: bool,
 }

@@ -124,9 +124,9 @@ const ADMIN: &[Entry] = &[
         name: "transfer",
         summary: "Hand leadership over to another member",
         notes: "\
-Waits until no run is in progress, however long that takes, and names the runs on standard error.
-New long runs are held back meanwhile. Ctrl-C during this wait calls the move off, and
-`hustings job cancel` ends a run. The held runs start on the successor.
+Waits until no run is in progress, however long that takes. Each continuous job with a timeout then
+gets that time to stop. The jobs are named on standard error. New long runs are held back meanwhile,
+and start on the successor. Ctrl-C calls the move off, and `hustings job cancel` ends a run.
 
 The command is refused once no other member can run the work. If the leader stops meanwhile, or
 hands over because of a fault, its runs get only their usual deadline. The command then succeeds,
@@ -185,7 +185,7 @@ Start the new member with --join (the setting `join`), before or after this comm
         name: "drain",
         summary: "Keep work off a member, for example during maintenance",
         notes: "\
-If the member leads, it waits for the runs as `hustings transfer` does, and hands over. It still
+If the member leads, it waits for the jobs as `hustings transfer` does, and hands over. It still
 votes, and stays drained across restarts until `hustings undrain`. It is safe to repeat this.
 If it loses leadership during the wait, it is still drained, unless it has crashed.",
         examples: &[
@@ -198,7 +198,7 @@ If it loses leadership during the wait, it is still drained, unless it has crash
     Entry {
         name: "undrain",
         summary: "Let a drained member run work again",
-        notes: "",
+        notes: "It does not call off a drain that still waits for the jobs: end that command instead.",
         examples: &[
             ("undrain planner-1:7300", ""),
             ("undrain planner-1", "look up its address at the members in HUSTINGS_PEERS"),

@@ -79,7 +79,7 @@ impl Scene {
     /// Starts a command, and returns once it has waited for longer than the drain limit.
     fn begin(arguments: &[&str]) -> Background {
         let mut command = Background::start(arguments);
-        command.await_progress("--now cuts the runs off");
+        command.await_progress("--now cuts the jobs off");
         command.await_progress("s so far");
         command
     }
@@ -100,6 +100,22 @@ async fn a_transfer_through_a_follower_waits_and_names_the_run() {
     transfer.await_progress("attempt 1) has succeeded");
     assert_eq!(transfer.succeed(), "n1 leads\n");
     assert_eq!(scene.starts(), [node(0)]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn status_shows_a_waiting_drain_and_undrain_does_not_claim_to_end_it() {
+    let scene = Scene::with_one_group().await;
+    assert!(!run(&["status", scene.address(1)]).1.contains("waits"));
+    assert_eq!(run(&["undrain", scene.address(0)]).1, "n0 may run work again\n");
+    let drain = Scene::begin(&["drain", scene.address(0)]);
+
+    let status = run(&["status", scene.address(1)]).1;
+    assert!(status.contains("a drain waits for job report: "), "{status}");
+    let undrain = run(&["undrain", scene.address(0)]).1;
+    assert!(undrain.contains("does not call off the drain"), "{undrain}");
+
+    scene.end_run();
+    assert!(drain.succeed().starts_with("n0 is drained"));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

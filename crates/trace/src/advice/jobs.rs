@@ -152,6 +152,11 @@ fn overdue(it: &Situation<'_>) -> Advice {
             "a cancelled attempt has not ended: restart the application on {leader} once its other \
              runs have, because a restart cuts them off."
         )),
+        Case::Waits(Some(WaitCode::SetUp)) => {
+            Advice::new("no job starts before the set-up of the job `requests` has ended. ")
+                + Command::on_group("job list")
+                + " shows whether that job fails or is paused: repair or resume it."
+        }
         Case::Waits(_) => {
             Advice::new("wait: the scheduler holds the job for a limited time. ")
                 + Command::on_group("job list")

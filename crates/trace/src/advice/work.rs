@@ -12,9 +12,6 @@ pub(crate) const AWAIT_RECOVERY: &str = "wait: each job that failed has succeede
     by itself. If the failures return, repair what the error names.";
 /// Continues the remedy for failures that still go on.
 pub(crate) const ROLL_BACK: &str = " If the failures began with a deploy, roll it back.";
-/// Continues [`find_block`] while the block lasts.
-pub(crate) const END_BLOCK: &str = " Meanwhile wait: a restart would cut off every run, and the \
-    member hands over by itself once their time is up.";
 
 /// Returns the remedy for work whose process has ended on these `members`.
 pub(crate) fn find_killer(members: &BTreeSet<&str>) -> Advice {
@@ -49,6 +46,24 @@ pub(crate) fn find_block(members: &BTreeSet<&str>, jobs: &BTreeSet<&str>) -> Adv
         named(members).unwrap_or_default(),
         candidates(jobs)
     ))
+}
+
+/// Continues [`find_block`] while the block lasts. A healthy call has time `until` then.
+pub(crate) fn end_block(until: Option<&str>, is_single: bool) -> Advice {
+    let wait = match until.and_then(|until| until.parse::<jiff::Timestamp>().ok()) {
+        Some(until) => format!("at {until} at the latest"),
+        None => "once the work's time is up".to_owned(),
+    };
+    let wait = Advice::new(format!(
+        " If the call is only slow, wait: the member gives up on it {wait}. If it hangs, "
+    ));
+
+    // A single member has no successor, and its blocked process would lead again.
+    let action = match is_single {
+        true => wait + "restart the application",
+        false => wait + "move the work sooner with " + Command::on_group("resign"),
+    };
+    action + ", which cuts off what is in progress."
 }
 
 fn candidates(jobs: &BTreeSet<&str>) -> String {

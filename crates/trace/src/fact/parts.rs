@@ -226,6 +226,8 @@ pub struct Condition {
     pub(crate) blocked_jobs: Box<[Name]>,
     /// The jobs that were in progress each time that the work died or fell silent.
     pub(crate) in_progress: Box<[Name]>,
+    /// For blocked work that has time left: when that time ends, in RFC 3339.
+    pub(crate) until: Option<Name>,
     /// The broken links, each from a follower to the one that it does not reach.
     pub(crate) links: Box<[(Name, Name)]>,
     pub(crate) clocks_ahead_ms: Box<[(Name, i64)]>,

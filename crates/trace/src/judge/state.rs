@@ -149,6 +149,8 @@ pub struct Report {
     pub blocked_jobs: Vec<Name>,
     /// The jobs that were in progress each time that the work died or fell silent.
     pub in_progress: Vec<Name>,
+    /// For blocked work that has time left: when that time ends, in RFC 3339.
+    pub until: Option<Name>,
     /// Its message.
     pub text: String,
     /// The member's own advice, for a kind that only a later release knows.
@@ -268,6 +270,7 @@ impl Report {
             jobs: Vec::new(),
             blocked_jobs: Vec::new(),
             in_progress: Vec::new(),
+            until: None,
             text,
             advice: None,
             lasted: None,

@@ -7,7 +7,7 @@ use hustings::status::WaitCode;
 use hustings_trace::internal::advice::{Case, Restart, Situation, Target, remedy};
 use hustings_trace::internal::explain::{Cause, Diagnosis};
 
-const CASES: [Case<'_>; 19] = [
+const CASES: [Case<'_>; 20] = [
     Case::Usual,
     Case::SecondProcess,
     Case::FollowerDisk,
@@ -26,6 +26,7 @@ const CASES: [Case<'_>; 19] = [
     Case::Waits(Some(WaitCode::Member)),
     Case::Waits(Some(WaitCode::StuckAttempt)),
     Case::Waits(Some(WaitCode::Turn)),
+    Case::Waits(Some(WaitCode::SetUp)),
     Case::NoJobs,
 ];
 

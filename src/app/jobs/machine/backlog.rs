@@ -1,7 +1,8 @@
 //! Decides which past due times are made up, and gives the others the reason why they are missed.
 //!
-//! Due times that a handover *held* (kept from starting) all run. Later ones are made up until the
-//! backlog has grown by 5 s, or has reached no new low in `RUNS_WITHOUT_GAIN_MAX` runs.
+//! Due times that a handover *held* (kept from starting) all run, after any gap. Of the downtime
+//! that may follow a hold, only the newest does. Later ones are made up until the backlog has grown
+//! by 5 s, or has reached no new low in `RUNS_WITHOUT_GAIN_MAX` runs.
 
 use std::time::Duration;
 
@@ -9,6 +10,7 @@ use super::{Lane, Machine, Now, Phase, entry_of};
 use crate::app::jobs::due_times::HANDOVER_MAX;
 use crate::app::jobs::schedule::Schedule;
 use crate::observe::job_table::{Entry, Loss, Reason, WallTime};
+use crate::raft::types::Time;
 
 /// A backlog that has reached no new low in this many runs does not shrink.
 const RUNS_WITHOUT_GAIN_MAX: u32 = 30;
@@ -21,19 +23,83 @@ pub(super) struct CatchUp {
     /// The smallest lateness of a start so far, and the number of starts since.
     least_lateness: Duration,
     runs_without_gain: u32,
+    sequel: Sequel,
+}
+
+/// What has followed `held_until`.
+#[derive(Debug, Clone, Copy, Default)]
+enum Sequel {
+    /// The job was free to run.
+    #[default]
+    Runs,
+    /// No attempt so far: this leader held the job then, at this time of the monotonic clock.
+    Hold(Time),
+    /// Downtime, which ends with the first run that is made up.
+    Downtime { until: Option<WallTime> },
 }
 
 impl CatchUp {
-    pub(super) fn after_hold(entry: &Entry, now: WallTime) -> CatchUp {
+    pub(super) fn during_hold(entry: &Entry, now: Now) -> CatchUp {
+        CatchUp { sequel: Sequel::Hold(now.monotonic), ..CatchUp::after_hold(entry, now.wall) }
+    }
+
+    /// `None` unless an earlier leader has held due times that have not run.
+    pub(super) fn after_takeover(entry: &Entry, now: WallTime) -> Option<CatchUp> {
+        if entry.is_held(now) {
+            return Some(CatchUp::after_hold(entry, now));
+        }
+
+        let held_until = entry.held?.min(now);
+        let sequel = Sequel::Downtime { until: None };
+        (entry.next? <= held_until).then_some(CatchUp { held_until, sequel, ..CatchUp::default() })
+    }
+
+    fn after_hold(entry: &Entry, now: WallTime) -> CatchUp {
         let least_lateness = now.since(entry.next.unwrap_or(now));
-        CatchUp { held_until: now, least_lateness, runs_without_gain: 0 }
+        CatchUp { held_until: now, least_lateness, ..CatchUp::default() }
+    }
+
+    /// Whether this leader's hold goes on, although a stall may have kept it from recording that.
+    /// The due times that a step of the wall clock has skipped were never held.
+    pub(super) fn is_still_held(self, now: Now) -> bool {
+        let Sequel::Hold(at) = self.sequel else { return false };
+        now.wall.since(self.held_until) <= now.monotonic.since(at) + HANDOVER_MAX
     }
 
     /// One slow run or commit sets back a backlog that shrinks, so a small setback is allowed.
     fn covers(self, due: WallTime, now: WallTime) -> bool {
         let shrinks = now.since(due) < self.least_lateness + HANDOVER_MAX
             && self.runs_without_gain < RUNS_WITHOUT_GAIN_MAX;
-        due <= now && (due <= self.held_until || shrinks)
+        let is_before_downtime = matches!(self.sequel, Sequel::Downtime { .. });
+        due <= now && (due <= self.held_until || is_before_downtime || shrinks)
+    }
+
+    /// Records a run, and returns the latest time for which it may be. `first` is the oldest one due.
+    fn begin_run(&mut self, first: WallTime, now: WallTime) -> WallTime {
+        let Sequel::Downtime { until } = &mut self.sequel else {
+            self.record_start(now.since(first));
+            return first;
+        };
+
+        let resumed_at = *until.get_or_insert(now);
+        if first <= self.held_until {
+            return first;
+        }
+
+        // The held runs are done. Those that became due while they ran are made up as usual.
+        *self = CatchUp { least_lateness: now.since(resumed_at), ..CatchUp::default() };
+        resumed_at
+    }
+
+    /// Records the end of an attempt. Returns the time up to which a successor makes up due times.
+    fn end_attempt(&mut self, end: Reason, now: WallTime) -> WallTime {
+        if matches!(self.sequel, Sequel::Downtime { .. }) {
+            return self.held_until;
+        }
+        self.sequel = Sequel::Runs;
+
+        // A successor would take the due times of a hang for held ones.
+        if end == Reason::TimedOut { self.held_until } else { now }
     }
 
     fn record_start(&mut self, lateness: Duration) {
@@ -70,15 +136,15 @@ impl Machine {
         };
 
         slot.catch_up.take_if(|catch_up| !catch_up.covers(first, now));
-        match &mut slot.catch_up {
-            Some(catch_up) => catch_up.record_start(now.since(first)),
-            None => entry.held = None,
+        let latest = slot.catch_up.as_mut().map_or(now, |catch_up| catch_up.begin_run(first, now));
+        if slot.catch_up.is_none() {
+            entry.held = None;
         }
 
         let busy = entry.busy_until(slot.period, now);
         let given_up = entry.given_up();
         let victims = entry.run.take().map(|details| details.victims).unwrap_or_default();
-        let count = entry.begin_run(schedule, now, slot.catch_up.is_some(), self.term, job_count);
+        let count = entry.begin_run(schedule, now, latest, self.term, job_count);
         let due = entry.due.unwrap_or(first);
         entry.details_mut().victims = victims;
 
@@ -157,8 +223,8 @@ impl Machine {
         }
         slot.catch_up.take_if(|catch_up| !entry.next.is_some_and(|due| catch_up.covers(due, now)));
 
-        // A successor would take the due times of a hang for held ones.
-        entry.held = (slot.catch_up.is_some() && end != Reason::TimedOut).then_some(now);
+        let held = slot.catch_up.as_mut().map(|catch_up| catch_up.end_attempt(end, now));
+        entry.held = held.filter(|held| entry.next <= Some(*held));
     }
 
     /// Records that a run outlasts its period, so that a successor can tell that from downtime. This

@@ -133,21 +133,6 @@ impl Machine {
         report
     }
 
-    /// Gives up a run whose retry was held up until the next run became due.
-    pub(super) fn expire_retries(&mut self, job: usize, now: Now) {
-        let slot = &self.slots[job];
-        let Some(entry) = self.table.jobs.get(&slot.spec.name) else { return };
-        let Some((lane, _)) = slot.next_start(entry, now) else { return };
-
-        let run = lane.of(entry);
-        if run.unfinished().is_some() && Budget::of(&slot.spec, run).has_expired(now.wall) {
-            let end = End { is_final: true, ..run.stored_end() };
-            let report = self.follow_up(job, lane, end, None, now);
-            self.reports.push(report);
-            self.is_dirty = true;
-        }
-    }
-
     fn close_succeeded(&mut self, job: usize, lane: Lane, ran: Option<Duration>, at: WallTime) {
         let slot = &self.slots[job];
         let entry = entry_of(&mut self.table, slot);

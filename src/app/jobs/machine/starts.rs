@@ -5,14 +5,13 @@ use std::time::Duration;
 use super::backlog::{self, CatchUp};
 use super::{End, Lane, Machine, Now, Phase, Slot, Start, Started, entry_of};
 use crate::app::jobs::isolation::Risk;
+use crate::member::work::session::own_time::OWN_TIME_DEFAULT;
 use crate::observe::job_table::{AttemptDetails, Entry, Outcome, Reason};
 use crate::raft::types::{Time, TraceContext};
 
 /// A continuous job has recovered after twice the length of its failed attempt, within these bounds.
 const RECOVERY_MIN: Duration = Duration::from_secs(15);
 const RECOVERY_MAX: Duration = Duration::from_mins(10);
-/// A run that takes at most this long does not noticeably delay a move.
-const SHORT_RUN: Duration = Duration::from_secs(10);
 
 /// The attempts that may start. Other scheduled jobs are *held*: their due times are made up later.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -21,10 +20,13 @@ pub(in crate::app::jobs) enum Admission {
     /// The lease is not exclusive yet, the table is unusable, or the socket's client is blocked. That
     /// is downtime, and holds no job.
     NotReady,
-    /// A move (a handover that can wait) awaits a long run. Continuous jobs and short runs start.
-    Short,
-    /// A move is about to begin. Only continuous jobs start.
-    Continuous,
+    /// Only the job that serves requests starts, since its set-up has not ended. Unless it `holds`
+    /// the others, that is downtime too.
+    SetUp {
+        holds: bool,
+    },
+    /// A move (a handover that can wait) waits. Continuous jobs start, and runs that usually take less.
+    ShorterThan(Duration),
     /// The member was told to stop, and leads only because nobody else wants to.
     Requests,
     /// A handover waits for runs, for at most `left`. Runs whose timeout fits in that may start.
@@ -81,7 +83,6 @@ impl Machine {
 
     /// Brings a job's due times up to date. Returns the lane in which it may start now, if any.
     fn prepare(&mut self, job: usize, now: Now, admission: Admission) -> Option<Lane> {
-        self.expire_retries(job, now);
         self.record_overrun(job, now);
 
         let is_admitted = self.admits(job, admission);
@@ -94,10 +95,14 @@ impl Machine {
             // A job that causes the handover is behind by its own fault, and is not made up.
             let caused_move = self.is_moving && slot.streak.is_some();
             let may_hold = slot.started().is_none() && !caused_move && entry.paused.is_none();
-            let is_held_back = !is_admitted && admission != Admission::NotReady;
-            if may_hold && is_held_back && entry.hold(schedule, now.wall) {
-                slot.catch_up = Some(CatchUp::after_hold(entry, now.wall));
-                self.is_dirty = true;
+            let is_downtime =
+                matches!(admission, Admission::NotReady | Admission::SetUp { holds: false });
+            if may_hold && !is_admitted && !is_downtime {
+                let was_held = slot.catch_up.is_some_and(|it| it.is_still_held(now));
+                if entry.hold(schedule, now.wall, was_held) {
+                    slot.catch_up = Some(CatchUp::during_hold(entry, now));
+                    self.is_dirty = true;
+                }
             }
 
             // The clock may have stepped forward into due times that have run.
@@ -115,10 +120,11 @@ impl Machine {
         let slot = &self.slots[job];
         let is_continuous = slot.spec.schedule.is_none();
         match admission {
+            _ if slot.is_held => false,
             Admission::All => true,
-            Admission::NotReady | Admission::Continuous => is_continuous,
-            Admission::Requests => slot.spec.serving.is_some(),
-            Admission::Short => is_continuous || self.is_short(slot),
+            Admission::NotReady => is_continuous,
+            Admission::Requests | Admission::SetUp { .. } => slot.spec.serving.is_some(),
+            Admission::ShorterThan(limit) => is_continuous || self.usual_length(slot) < limit,
             // A continuous job that ended without failing stays stopped: its process is leaving.
             Admission::Fitting { may_restart, .. } if is_continuous => {
                 may_restart && (slot.streak.is_some() || slot.last_end.is_none())
@@ -128,21 +134,22 @@ impl Machine {
         }
     }
 
-    /// Whether a run is in progress that is not expected to end soon.
-    pub(in crate::app::jobs) fn has_long_run(&self, now: Now) -> bool {
+    /// Whether a run is in progress that has taken longer than `limit`, or usually does.
+    pub(in crate::app::jobs) fn has_long_run(&self, now: Now, limit: Duration) -> bool {
         self.slots.iter().filter(|slot| slot.spec.schedule.is_some()).any(|slot| {
             let elapsed = slot.started().map(|started| now.monotonic.since(started.at));
-            elapsed.is_some_and(|elapsed| elapsed > SHORT_RUN || !self.is_short(slot))
+            elapsed.is_some_and(|elapsed| elapsed.max(self.usual_length(slot)) > limit)
         })
     }
 
-    fn is_short(&self, slot: &Slot) -> bool {
+    /// The length of the job's last success, or of its last attempt if that took longer.
+    fn usual_length(&self, slot: &Slot) -> Duration {
         let success = self.table.jobs.get(&slot.spec.name).and_then(|entry| entry.success);
-        let usual = success.and_then(|success| success.ran_ms).map(Duration::from_millis);
-        let is_usually_short = usual.or(slot.spec.timeout).is_some_and(|it| it <= SHORT_RUN);
+        let known = success.and_then(|success| success.ran_ms).map(Duration::from_millis);
+        let presumed = slot.spec.timeout.unwrap_or(OWN_TIME_DEFAULT).min(slot.period);
 
         // The attempts of jobs that have begun to hang could overlap, and block a move for ever.
-        is_usually_short && slot.last_duration() <= SHORT_RUN
+        known.unwrap_or(presumed).max(slot.last_duration())
     }
 
     pub(in crate::app::jobs) fn record_progress(&mut self, job: usize, alive_at: Option<Time>) {

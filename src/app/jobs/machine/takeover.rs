@@ -84,15 +84,15 @@ impl Machine {
             last_end: None,
             streak: None,
             is_stuck: false,
+            is_held: false,
             catch_up: None,
             busy_before: None,
         };
         let Some(entry) = self.table.jobs.get_mut(&spec.name) else { return slot };
 
         slot.busy_before = entry.busy_until(slot.period, now.wall);
-        if entry.is_held(now.wall) {
-            slot.catch_up = Some(CatchUp::after_hold(entry, now.wall));
-        } else {
+        slot.catch_up = CatchUp::after_takeover(entry, now.wall);
+        if slot.catch_up.is_none() {
             entry.held = None;
         }
 

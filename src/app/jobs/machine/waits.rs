@@ -51,7 +51,8 @@ impl Machine {
             Admission::NotReady => (WaitCode::Lease, None),
             Admission::Fitting { left, .. } => (WaitCode::Handover, Some(now.wall + left)),
             Admission::Requests | Admission::Nothing => (WaitCode::Handover, None),
-            Admission::All | Admission::Short | Admission::Continuous => (WaitCode::Move, None),
+            Admission::SetUp { .. } => (WaitCode::SetUp, None),
+            Admission::All | Admission::ShorterThan(_) => (WaitCode::Move, None),
         })
     }
 }

@@ -2,15 +2,16 @@
 //!
 //! A *handover* has begun, and ends at the drain limit at the latest. A *move* (an operator's,
 //! failback, balancing, a try of a failing run elsewhere, or a stall) can wait, and begins when no
-//! run is in progress.
+//! run is in progress: see `waiting_move.rs`.
 
 use std::time::Duration;
 
 use super::{Scheduler, read_clocks};
-use crate::app::jobs::attempt::{Running, Stage};
+use crate::app::jobs::attempt::Running;
 use crate::app::jobs::machine::{Admission, Move, Now, Start};
 use crate::member::driver::{Command, Obstacle, target};
 use crate::member::elector::Leadership;
+use crate::member::work::link::Message;
 use crate::member::work::loss_cause::LossCause;
 use crate::member::work::run_gate::Hold;
 use crate::observe::job_table::Reason;
@@ -19,9 +20,6 @@ use crate::raft::types::Time;
 
 /// The time that continuous jobs get to stop, unless the drain limit is very short or long.
 const STOP_TIME: Duration = Duration::from_secs(10);
-/// An *ordered* move (an operator's, failback, balancing) holds new runs back. They start after all
-/// when it has waited this long, since a run may hang for ever.
-const HOLD_MAX: Duration = Duration::from_hours(1);
 
 /// Whether the continuous jobs go on although `lead` was asked to stop.
 #[must_use]
@@ -69,10 +67,15 @@ impl Scheduler<'_> {
         if self.machine.has_willing_member && self.may_check_hang(now) {
             holds.push(Hold::Stall);
         }
+        self.drive_move(&holds, now.monotonic);
         let held_for_move = self.admission_under(&holds, now);
 
         let admission = match self.admission(now) {
             Admission::All => held_for_move,
+            // The move goes on holding the jobs while the client is blocked.
+            Admission::NotReady if held_for_move != Admission::All => {
+                Admission::ShorterThan(Duration::ZERO)
+            }
             admission => admission,
         };
         let is_ordered = holds.iter().any(|hold| matches!(hold, Hold::Requested | Hold::Allowed));
@@ -83,7 +86,13 @@ impl Scheduler<'_> {
         let starts = self.machine.propose(now, admission);
 
         // A handover that has begun has its own deadline, so no move waits for its runs.
-        gate.end_admission(self.machine.has_runs() && self.lead.is_valid());
+        let is_busy = self.machine.has_runs() || self.machine.has_consumers();
+        gate.end_admission(is_busy && self.lead.is_valid());
+
+        // A failback would otherwise leave the consumers stopped until the next heartbeat.
+        if !is_busy && self.waiting_move.is_some() {
+            self.lead.session.send(Message::Changed);
+        }
         starts
     }
 
@@ -101,54 +110,18 @@ impl Scheduler<'_> {
         self.failure = self.last_failures.remove(&job);
     }
 
-    /// Tells the driver of the runs in progress, for which it delays the move for a stall.
+    /// Tells the driver of the runs in progress, for which it delays the move for a stall, and the
+    /// status of what an ordered move waits for.
     pub(super) fn publish_runs(&self, now: Now) {
         let has_continuous = self.running.values().any(|running| running.start.due.is_none());
         let margin = if has_continuous { self.continuous_stop_time() } else { Duration::ZERO };
         let has_run = self.running.values().any(Running::is_live_run);
+        let waiting_move = self.describe_move();
 
         let mut gate = self.lead.handle.run_gate.lock();
+        gate.waiting_move = waiting_move;
         gate.stop_time = margin + self.plan.cleanup;
         gate.runs_end = if has_run { Time::NEVER } else { gate.runs_end.min(now.monotonic) };
-    }
-
-    /// The attempts that may start while moves wait.
-    fn admission_under(&mut self, holds: &[Hold], now: Now) -> Admission {
-        let must_hold = self.must_hold(holds.contains(&Hold::Requested), now.monotonic);
-
-        let mut admission = Admission::All;
-        for hold in holds {
-            match hold {
-                Hold::Allowed => return Admission::Continuous,
-                Hold::Requested if !must_hold => {}
-                // Frequent jobs keep their schedule while the move has to wait anyway.
-                Hold::Requested if self.has_run_from_before_move() => admission = Admission::Short,
-                _ if !self.machine.has_long_run(now) => return Admission::Continuous,
-                // A stall has a deadline, which would cut a new long run off.
-                Hold::Requested | Hold::Stall => admission = Admission::Short,
-                // Nobody has ordered this move, and a long run blocks it anyway.
-                Hold::FailingJob => {}
-            }
-        }
-        admission
-    }
-
-    /// Whether new runs are held for an ordered move. One proposal in each `HOLD_MAX` is exempt.
-    fn must_hold(&mut self, is_move_wanted: bool, now: Time) -> bool {
-        let since = *self.move_wanted_since.get_or_insert(now);
-        let must_hold = is_move_wanted && now.since(since) < HOLD_MAX;
-        if !must_hold {
-            self.move_wanted_since = None;
-        }
-        must_hold
-    }
-
-    /// Whether a run is in progress that began before the ordered move. Later runs do not count, or
-    /// overlapping ones would keep the move waiting for ever.
-    fn has_run_from_before_move(&self) -> bool {
-        self.running.values().filter(|running| running.is_live_run()).any(|running| {
-            matches!(running.stage, Stage::Running { since } if Some(since) < self.move_wanted_since)
-        })
     }
 
     /// The attempts that the state of the leadership allows.
@@ -159,6 +132,9 @@ impl Scheduler<'_> {
             if self.lead.session.link.running_work.stay.has_begun() {
                 return Admission::Requests;
             }
+            if self.awaits_set_up {
+                return Admission::SetUp { holds: self.set_up_deadline().is_some() };
+            }
             let is_ready = self.store.is_usable && self.lead.is_exclusive() && !is_blocked;
             return if is_ready { Admission::All } else { Admission::NotReady };
         }
@@ -167,7 +143,7 @@ impl Scheduler<'_> {
         let awaits_run = self.running.values().any(|it| it.is_awaited && it.is_live_run());
         let can_run = self.store.is_usable && self.lead.holds_lease() && !self.attempts.is_closed();
         let is_cut_off = is_blocked || lease.cut_off.is_cancelled();
-        if !(awaits_run && can_run && lease.is_stop_planned()) || is_cut_off {
+        if !(awaits_run && can_run && lease.is_stop_planned()) || is_cut_off || self.awaits_set_up {
             return Admission::Nothing;
         }
         let left = self.drained_at().since(now.monotonic);

@@ -1,5 +1,5 @@
-//! The scheduler's rules for the job that serves requests: it stops last, and its health check
-//! counts as its outcome.
+//! The scheduler's rules for the job that serves requests: its set-up precedes all other jobs, it
+//! stops last, and its health check counts as its outcome.
 
 use std::future::pending;
 use std::time::Duration;
@@ -19,6 +19,22 @@ const LAST_REQUESTS_TIME: Duration = Duration::from_millis(250);
 const HUNG_STOP_TIME: Duration = Duration::from_millis(500);
 
 impl Scheduler<'_> {
+    /// Notes whether the latest attempt that serves requests has ended its set-up. A pause ends that
+    /// attempt, but the state that its set-up has loaded stays.
+    pub(super) fn record_set_up(&mut self) {
+        if let Some(running) = self.running.values().find(|it| it.serves_requests()) {
+            self.awaits_set_up = running.awaits_set_up();
+        }
+    }
+
+    /// When the set-up times out, if it runs for the first time under this leader. The other jobs'
+    /// due times are then held. Any other wait for it is an outage, which may last for days.
+    pub(super) fn set_up_deadline(&self) -> Option<Time> {
+        let running = self.running.values().find(|it| it.serves_requests())?;
+        let is_first = !self.last_failures.contains_key(&running.start.job);
+        running.set_up_deadline().filter(|_| is_first)
+    }
+
     /// In a handover while the check hangs, gives up early on continuous jobs that are in no step.
     /// Such a job has most likely hung on the same thing, and would use up the drain limit, during
     /// which no member admits requests.

@@ -58,6 +58,10 @@ impl Scheduler<'_> {
     fn wait_of(&self, job: usize, now: Now) -> Option<JobWait> {
         let (admission, is_ordered) = self.admitted; // `is_ordered`: somebody asked for the hold.
         let (code, until) = self.machine.wait_of(job, now, admission, self.write.is_some())?;
+        let until = match code {
+            WaitCode::SetUp => self.set_up_deadline().map(|at| now.wall + at.since(now.monotonic)),
+            _ => until,
+        };
         let code = match code {
             WaitCode::Lease if !self.store.is_usable => WaitCode::Table,
             WaitCode::DueTime if until == self.waits[job].skips_until => WaitCode::Clock,

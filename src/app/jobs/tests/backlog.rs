@@ -178,3 +178,87 @@ fn downtime_after_an_overrun_is_a_loss_of_its_own() {
     let losses = Vec::from_iter(entry.lost.iter().map(|loss| (loss.reason, loss.count)));
     assert_eq!((losses, entry.missed), (vec![(Reason::Overrun, 3), (Reason::Downtime, 5)], 8));
 }
+
+fn seconds_since(began: WallTime, due_times: Vec<WallTime>) -> Vec<u64> {
+    due_times.into_iter().map(|due| due.since(began).as_secs()).collect()
+}
+
+#[test]
+fn held_due_times_run_after_any_gap_and_those_of_the_gap_do_not() {
+    for (gap, newest) in [(SECOND * 6, 26), (DAY, 86_420)] {
+        let plan = plan(&[("a", "2s")]);
+        let mut leaders = with_a_backlog(&plan);
+        let began = WallTime(leaders.now.wall.0 - 20_000);
+        leaders.advance(gap);
+        leaders.elect(&plan);
+
+        // The second leader is replaced too, in the middle of the held runs.
+        let mut due_times = leaders.run(4, Duration::ZERO);
+        leaders.elect(&plan);
+        due_times.extend(leaders.run(20, Duration::ZERO));
+
+        let held = (1..=10).map(|run| run * 2);
+        assert_eq!(seconds_since(began, due_times), Vec::from_iter(held.chain([newest])));
+        let lost = &leaders.committed.jobs["a"].lost;
+        assert!(matches!(&lost[..], [loss] if loss.reason == Reason::Downtime), "{lost:?}");
+    }
+}
+
+#[test]
+fn making_up_held_runs_after_a_gap_costs_no_later_run() {
+    let plan = plan(&[("a", "2s")]);
+    let mut leaders = with_a_backlog(&plan);
+    leaders.advance(MINUTE);
+    leaders.elect(&plan);
+
+    for _ in 0..15 {
+        run_for(&mut leaders, 1000);
+    }
+
+    assert_eq!(leaders.committed.jobs["a"].missed, 29); // Those from 22 s to 78 s.
+}
+
+#[test]
+fn a_hold_outlasts_a_stall_of_its_leader_but_not_a_step_of_the_clock() {
+    for (is_stall, runs) in [(true, 40), (false, 11)] {
+        let plan = plan(&[("a", "2s")]);
+        let mut leaders = with_a_backlog(&plan);
+        leaders.machine.propose(leaders.now, Admission::Nothing);
+        leaders.advance(SECOND);
+        leaders.machine.propose(leaders.now, Admission::Nothing);
+
+        match is_stall {
+            true => leaders.advance(SECOND * 59),
+            false => leaders.now.wall = leaders.now.wall + SECOND * 59,
+        }
+        leaders.machine.propose(leaders.now, Admission::Nothing);
+        leaders.commit();
+        leaders.elect(&plan);
+
+        assert_eq!(leaders.run(50, Duration::ZERO).len(), runs, "stall: {is_stall}");
+    }
+}
+
+#[test]
+fn a_retry_that_was_held_past_the_next_due_time_starts_once() {
+    let mut plan = Plan::default();
+    plan.add_retrying("a", Some("10m"), None, None, Some(MINUTE * 10)).unwrap();
+    let mut leaders = Leaders::new(&plan);
+    let began = leaders.now.wall;
+    leaders.advance(MINUTE * 9);
+    for _ in 0..3 {
+        leaders.advance(MINUTE);
+        let start = leaders.start().remove(0);
+        leaders.end(&start, Outcome::Failed);
+    }
+
+    for _ in 0..600 {
+        leaders.advance(SECOND);
+        leaders.machine.propose(leaders.now, Admission::ShorterThan(Duration::ZERO));
+    }
+    leaders.commit();
+    leaders.elect(&plan);
+
+    assert_eq!(seconds_since(began, leaders.run(3, Duration::ZERO)), [600, 1200]);
+    assert!(leaders.committed.jobs["a"].lost.is_empty());
+}

@@ -227,10 +227,7 @@ impl Diagnosis {
 
     /// Records whether the work is stalled or silent. Call after all that may set `is_stale`.
     pub(crate) fn record_work(&mut self, now: Time, work: &RunningWork) {
-        self.is_stale |= self.symptoms.record_work(work.stalled_since());
-        if self.is_due(now) {
-            self.symptoms.stall = work.stall().map(Box::new);
-        }
+        self.is_stale |= self.symptoms.record_work(work.stalled_since(), work.stall());
 
         // Looking for silent work takes a lock, so it is not done for every heartbeat.
         if self.is_due(now) || now >= self.reports.alive_at() {
@@ -384,6 +381,9 @@ impl Diagnosis {
             ConditionKind::CommandFailing => is_drained,
             ConditionKind::JobOverdue => self.jobs.is_overdue_minor,
             ConditionKind::WorkStuck => matches!(self.symptoms.stuck, Some((Severity::Ticket, _))),
+            ConditionKind::WorkStalled => {
+                self.symptoms.stall.as_ref().is_some_and(|stall| stall.until.is_some())
+            }
             // One failed run has a condition of its own, and must not block the rollout of its fix.
             ConditionKind::WorkFailing => is_drained || self.jobs.only_single_runs_failed,
             _ => false,

@@ -18,6 +18,7 @@ use crate::member::driver::peers::{Peers, is_member, members};
 use crate::member::driver::standby::Standby;
 use crate::member::driver::transfer::Transfer;
 use crate::member::work::run_gate::RunGate;
+use crate::observe::codes::MoveCode;
 use crate::observe::observer::HandoverReason;
 use crate::raft::message::{ReplyBody, RequestBody, RequestId, Willingness};
 use crate::raft::node::{Input, Node};
@@ -168,7 +169,10 @@ impl Maintenance {
             }
             _ => (streak.since, period),
         };
-        if streak.latest.since(since) < wait || node.is_changing_members() || !runs.may_move(now) {
+        if streak.latest.since(since) < wait
+            || node.is_changing_members()
+            || !runs.may_move(MoveCode::Failback, now)
+        {
             return None;
         }
 

@@ -15,6 +15,7 @@ use crate::member::driver::policy::succession;
 use crate::member::driver::target::{self, Obstacle};
 use crate::member::driver::transfer::Transfer;
 use crate::member::driver::waiter::Waiter;
+use crate::observe::codes::MoveCode;
 use crate::observe::observer::{CollectiveState, HandoverReason, MemberState, UserCommandKind};
 use crate::raft::message::RequestId;
 use crate::raft::node::{Input, TransferRefused};
@@ -104,7 +105,9 @@ impl GroupMut<'_> {
         };
 
         // This comes after the refusals, since a transfer that cannot happen must hold no run back.
-        if spares_runs && !self.group.work.run_gate.may_move_on_order(self.io.clock.now()) {
+        if spares_runs
+            && !self.group.work.run_gate.may_move_on_order(MoveCode::Transfer, self.io.clock.now())
+        {
             caller.answer(Err(TransferError::RunInProgress));
             return None;
         }

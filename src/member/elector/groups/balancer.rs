@@ -13,6 +13,7 @@ use super::receiver::Receiver;
 use super::survey::{Survey, automatic_targets, outranks};
 use crate::host::clock::Clock;
 use crate::member::driver::{Caller, Command, Handle, Transfer};
+use crate::observe::codes::MoveCode;
 use crate::observe::observer::HandoverReason;
 use crate::raft::event::Role;
 use crate::raft::types::{NodeId, Time, TraceContext};
@@ -292,7 +293,7 @@ impl Balancer {
             if given.get(&to).copied().unwrap_or(0) >= self.allowance(&to, stable) {
                 continue;
             }
-            if !self.groups[group].run_gate.may_move(self.clock.now()) {
+            if !self.groups[group].run_gate.may_move(MoveCode::Balance, self.clock.now()) {
                 continue;
             }
             *given.entry(to.clone()).or_default() += 1;

@@ -4,9 +4,11 @@
 //! progress, and leaves the choice to the operator.
 
 use std::collections::BTreeSet;
+use std::sync::atomic::Ordering;
 
 use super::RunningWork;
 use crate::observe::codes::ConditionCause;
+use crate::observe::job_table::WallTime;
 use crate::observe::work_state::WorkFailure;
 
 /// The facts around a failure or a stall of the work.
@@ -18,6 +20,8 @@ pub(crate) struct Circumstances {
     pub(crate) jobs: Vec<String>,
     /// With a `cause`: the jobs whose attempts were in progress.
     pub(crate) in_progress: Vec<String>,
+    /// For a blocked client that has time left: when that time ends.
+    pub(crate) until: Option<WallTime>,
 }
 
 /// The facts that the present run of the work has collected so far.
@@ -29,11 +33,14 @@ pub(super) struct Observed {
     cut_off: BTreeSet<String>,
     /// While the client is frozen or blocked: the jobs that were in progress when that began.
     block: Option<Vec<String>>,
+    /// When the client counts as hung, if it stays silent.
+    silence_deadline: Option<WallTime>,
 }
 
 impl Circumstances {
     fn of_block(in_progress: Vec<String>) -> Circumstances {
-        Circumstances { cause: Some(ConditionCause::Blocked), jobs: Vec::new(), in_progress }
+        let cause = Some(ConditionCause::Blocked);
+        Circumstances { cause, in_progress, ..Circumstances::default() }
     }
 
     /// Keeps only the jobs that were also in progress at an `earlier` failure of the same kind.
@@ -50,13 +57,20 @@ impl RunningWork {
         self.observed.lock().block = block;
     }
 
+    pub(crate) fn record_silence_deadline(&self, deadline: WallTime) {
+        self.observed.lock().silence_deadline = Some(deadline);
+    }
+
     /// Returns the circumstances of the present stall, if there is one.
     pub(crate) fn stall(&self) -> Option<Circumstances> {
         self.stalled_since()?;
 
         let block = self.observed.lock().block.clone();
         if block.is_some() || self.has_lapsed() {
-            return Some(Circumstances::of_block(block.unwrap_or_else(|| self.job_names())));
+            let is_over = self.running.lock().iter().any(|it| it.stalled.load(Ordering::Relaxed));
+            let until = if is_over { None } else { self.observed.lock().silence_deadline };
+            let in_progress = block.unwrap_or_else(|| self.job_names());
+            return Some(Circumstances { until, ..Circumstances::of_block(in_progress) });
         }
 
         let running = self.running.lock();
@@ -72,7 +86,7 @@ impl RunningWork {
 
     /// Ends the present run of the work. Returns its circumstances, which matter if it has failed.
     pub(crate) fn take_circumstances(&self, failure: Option<&WorkFailure>) -> Circumstances {
-        let Observed { failed_job, mut cut_off, block } =
+        let Observed { failed_job, mut cut_off, block, .. } =
             std::mem::take(&mut *self.observed.lock());
 
         // The member may have killed the client because it was blocked.
@@ -85,6 +99,7 @@ impl RunningWork {
                 cause: Some(ConditionCause::Died),
                 jobs: Vec::from_iter(failed_job),
                 in_progress: Vec::from_iter(cut_off),
+                until: None,
             };
         }
 

@@ -10,6 +10,7 @@ use crate::member::work::link::Message;
 use crate::member::work::loss_cause::LossCause;
 use crate::member::work::news::WorkEvent;
 use crate::member::work::session::Session;
+use crate::observe::job_table::WallTime;
 use crate::observe::observer::HandoverReason;
 use crate::observe::reports::{Progress, WorkResumed, WorkStalled};
 use crate::observe::work_state::WorkFailure;
@@ -100,6 +101,7 @@ impl Session {
             // The holder has renewed its lease. That is no progress, so the timeout runs on.
             WorkEvent::Renewed => self.liveness.reported.record_renewal(now),
             WorkEvent::FellSilent | WorkEvent::Resumed => {
+                self.publish_silence_deadline(now);
                 self.link.running_work.set_lapsed(&self.liveness, event == WorkEvent::FellSilent);
                 let silent_for = self.progress(now).renewed_ago.unwrap_or_default();
                 self.report_silence(now, silent_for, event == WorkEvent::FellSilent);
@@ -108,7 +110,11 @@ impl Session {
                 self.link.running_work.record_block(is_blocked);
                 self.set_blocked(is_blocked);
             }
-            WorkEvent::MayBlockUntil(until) => self.allow_block_until(until),
+            WorkEvent::MayBlockUntil(until) => {
+                self.allow_block_until(until);
+                self.publish_silence_deadline(now);
+                self.send(Message::Changed);
+            }
             WorkEvent::HangsDeferred => self.defer_hangs(),
             WorkEvent::HangConfirmed => self.hand_over_if_hung(),
             WorkEvent::DrainStalled => {
@@ -122,6 +128,11 @@ impl Session {
                 self.send(Message::Changed);
             }
         }
+    }
+
+    fn publish_silence_deadline(&self, now: Time) {
+        let date = WallTime::from(self.lease.clock().date()) + self.stalls_at().since(now);
+        self.link.running_work.record_silence_deadline(WallTime(date.0 - date.0 % 1000));
     }
 
     /// Returns how long before `now` the run reported progress and renewed its lease.

@@ -1,5 +1,7 @@
 //! Reports whether the leader admits requests, for the log, the status and the observers.
 
+use std::sync::atomic::Ordering;
+
 use crate::member::work::running::requests_log::RequestsLog;
 use crate::member::work::session::Session;
 use crate::observe::codes::RequestsCode;
@@ -36,6 +38,15 @@ impl Session {
     /// While the set-up runs: when it last reported progress, or else when it began.
     pub(crate) fn set_up_alive_at(&self) -> Option<Time> {
         *self.set_up_alive_at.lock()
+    }
+
+    pub(crate) fn end_set_up(&self) {
+        self.has_set_up.store(true, Ordering::Release);
+    }
+
+    /// Whether the set-up has ended without an error.
+    pub(crate) fn has_set_up(&self) -> bool {
+        self.has_set_up.load(Ordering::Acquire)
     }
 
     /// Publishes the state, and returns its report unless the check flaps.

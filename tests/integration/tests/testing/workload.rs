@@ -7,6 +7,7 @@ mod handovers;
 mod health;
 mod journal;
 mod month;
+mod moves;
 mod orders;
 mod past;
 mod steps;

@@ -140,7 +140,7 @@ impl<'a> Handover<'a> {
             _ => "Ctrl-C calls the move off",
         };
         self.show(&format!(
-            "new long runs are held back meanwhile. {interrupt}; --now cuts the runs off at the drain limit"
+            "new long runs are held back meanwhile. {interrupt}; --now cuts the jobs off at the drain limit"
         ));
     }
 

@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
-use hustings::status::{Status, WorkCode};
+use hustings::status::{AwaitedJobStatus, Status, WorkCode};
 use tokio::time::Instant;
 
 use super::runs::Run;
+use crate::cluster::summary::jobs::awaited_job;
 use crate::cluster::survey::format_age;
 
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
@@ -18,6 +19,10 @@ pub(super) struct Progress {
     term: u64,
     pub(super) status: Status,
     awaited: Vec<Run>,
+    /// Whether the last line named a consumer.
+    has_shown_consumer: bool,
+    /// Whether the order waits for the jobs.
+    waits: bool,
     began: Instant,
     /// Since when the drain limit runs. `None` while the move waits for the runs, without a limit.
     limited_since: Option<Instant>,
@@ -35,7 +40,16 @@ impl Progress {
         // Stalled work looks like work that stops, until the member has answered.
         let is_stalled = status.work.as_ref().is_some_and(|work| work.state == WorkCode::Stalled);
         let limited_since = (!waits || !is_stalled || awaited.is_empty()).then_some(began);
-        Progress { term, status, awaited, began, limited_since, shown_at: None }
+        Progress {
+            term,
+            status,
+            awaited,
+            has_shown_consumer: false,
+            waits,
+            began,
+            limited_since,
+            shown_at: None,
+        }
     }
 
     /// Records the member's answer that the move waits for a run, in this group or another.
@@ -49,6 +63,9 @@ impl Progress {
     pub(super) fn update(&mut self, status: Status) -> Vec<String> {
         let now = Instant::now();
         self.status = status;
+        if self.waits && self.status.waiting_move.is_some() {
+            self.record_wait();
+        }
         if self.limited_since.is_none() && self.work_state() == Some(WorkCode::Stopping) {
             // The limit is news, so show it at once.
             self.limited_since = Some(now);
@@ -67,9 +84,14 @@ impl Progress {
         });
 
         let runs = Run::in_progress(&self.status);
-        let waits_for_runs = self.limited_since.is_none() && self.still_leads() && !runs.is_empty();
-        let is_due = self.shown_at.is_none_or(|at| now >= at + PROGRESS_INTERVAL);
-        if is_due && (waits_for_runs || self.is_stopping()) {
+        let has_consumer = self.consumers().next().is_some();
+        let is_busy = has_consumer || !runs.is_empty();
+        let waits_for_jobs = self.limited_since.is_none() && self.still_leads() && is_busy;
+
+        let is_news = has_consumer && !self.has_shown_consumer;
+        let is_due = is_news || self.shown_at.is_none_or(|at| now >= at + PROGRESS_INTERVAL);
+        if is_due && (waits_for_jobs || self.is_stopping()) {
+            self.has_shown_consumer = has_consumer;
             self.shown_at = Some(now);
             self.awaited = runs;
             lines.push(self.describe_wait());
@@ -77,9 +99,16 @@ impl Progress {
         lines
     }
 
+    /// The continuous jobs that a waiting move has asked to stop.
+    fn consumers(&self) -> impl Iterator<Item = &AwaitedJobStatus> {
+        let awaited = self.status.waiting_move.iter().flat_map(|it| &it.awaits);
+        awaited.filter(|job| job.stop_within_ms.is_some())
+    }
+
     fn describe_wait(&self) -> String {
-        let runs: Vec<String> = self.awaited.iter().map(Run::to_string).collect();
-        let awaited = if runs.is_empty() { "its work to end".to_owned() } else { runs.join(", ") };
+        let runs = self.awaited.iter().map(Run::to_string);
+        let jobs = Vec::from_iter(self.consumers().map(awaited_job).chain(runs));
+        let awaited = if jobs.is_empty() { "its work to end".to_owned() } else { jobs.join(", ") };
         let waited = self.limited_since.unwrap_or(self.began).elapsed();
         let waited = humantime::format_duration(Duration::from_secs(waited.as_secs()));
         let node = &self.status.node;
@@ -96,7 +125,7 @@ impl Progress {
     }
 
     pub(super) fn awaits_runs(&self) -> bool {
-        !self.awaited.is_empty()
+        !self.awaited.is_empty() || self.has_shown_consumer
     }
 
     pub(super) fn still_leads(&self) -> bool {

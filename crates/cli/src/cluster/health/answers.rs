@@ -66,6 +66,7 @@ fn report(status: &Status, condition: &ConditionStatus) -> Report {
         jobs: condition.jobs.iter().map(name).collect(),
         blocked_jobs: blocked_jobs(status, condition),
         in_progress: condition.in_progress.iter().map(name).collect(),
+        until: condition.until.as_ref().map(name),
         text: condition.message.clone(),
         advice: Some(condition.advice.clone()),
         lasted: Some(Duration::from_millis(condition.for_ms)),

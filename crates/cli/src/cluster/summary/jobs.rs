@@ -1,12 +1,12 @@
 //! The words for the state of a group's jobs.
 
 use hustings::internal::conditions::{ConditionKind, LOSSES_MAX, REQUESTS_JOB};
-use hustings::status::{JobStatus, Status, Working};
+use hustings::status::{AwaitedJobStatus, JobStatus, MoveCode, Status, Working};
 use hustings_trace::internal::printable;
 
 use super::requests;
 use crate::cluster::jobs::{self, active};
-use crate::cluster::survey::{Group, has_condition};
+use crate::cluster::survey::{Group, format_age, has_condition};
 use crate::terminal::text::{grouped, listed};
 
 /// Returns the suffix for the group's summary line. It names the problems of jobs, which do not
@@ -22,6 +22,9 @@ pub(super) fn headline(leader: &Status) -> String {
 
     if has_condition(leader, ConditionKind::JobClock) {
         words += "; a job ran for a future time";
+    }
+    if leader.waiting_move.is_some() {
+        words += "; a move waits";
     }
     words
 }
@@ -43,6 +46,29 @@ fn all_jobs_failed(leader: &Status) -> bool {
     leader.working == Working::Yes
         && active(leader).next().is_some()
         && active(leader).all(has_failed)
+}
+
+/// Describes the move that waits on this leader: `a drain waits for job export: 2m so far`.
+pub(crate) fn waiting_move(leader: &Status) -> Option<String> {
+    let waiting = leader.waiting_move.as_ref()?;
+    let kind = match waiting.kind.known() {
+        Some(MoveCode::Drain) => "a drain",
+        Some(MoveCode::Transfer) => "a transfer",
+        Some(MoveCode::Failback) => "a failback",
+        _ => "a move",
+    };
+
+    let awaited = Vec::from_iter(waiting.awaits.iter().map(awaited_job));
+    let awaited = if awaited.is_empty() { "the jobs".to_owned() } else { awaited.join(", ") };
+    let line = format!("{kind} waits for {awaited}: {} so far", format_age(waiting.for_ms));
+    Some(printable(&line).into_owned())
+}
+
+pub(crate) fn awaited_job(job: &AwaitedJobStatus) -> String {
+    match job.stop_within_ms {
+        Some(ms) => format!("job {} (asked to stop, {} left)", job.name, format_age(ms)),
+        None => format!("job {}", job.name),
+    }
 }
 
 /// Describes the job's pause and its ordered run.

@@ -115,6 +115,12 @@ impl GroupTrial {
             say(&format!("{}{} leads", self.prefix(), self.status.node));
         }
 
+        // A long call may be healthy, and makes other jobs overdue. Its end decides.
+        if let Some(block) = self.status.conditions.iter().find(|it| it.until.is_some()) {
+            self.blocked_since = None;
+            return Ok(Step::Waiting(evidence::describe(block)));
+        }
+
         let condition = self.check_conditions()?;
         let state = self.status.work.as_ref().map(|work| &work.state);
         if !matches!(state.and_then(Code::known), Some(WorkCode::Running | WorkCode::Finished)) {

@@ -112,8 +112,9 @@ fn can_take_over(state: &GroupState, node: &Name) -> bool {
 fn of_standstill(state: &GroupState, kind: ConditionKind) -> Advice {
     let blocks = with_cause(state, &[kind], ConditionCause::Blocked);
     if !blocks.is_empty() {
+        let until = blocks.iter().filter_map(|report| report.until.as_deref()).max();
         return advice::find_block(&reporters(&blocks), &always_in_progress(&blocks))
-            + advice::END_BLOCK;
+            + advice::end_block(until, state.is_single());
     }
 
     let jobs = named_by(state, &[kind]);

@@ -41,6 +41,7 @@ impl Finding {
             blocked_jobs: Vec::new(),
             in_progress: Vec::new(),
             cause: None,
+            until: None,
             links: Vec::new(),
         };
         Finding { condition, since: None, grace: Duration::ZERO, every: None }
@@ -75,6 +76,7 @@ impl Finding {
     /// Adds what the member saw when its work failed or fell silent.
     pub(super) fn amid(mut self, circumstances: &Circumstances) -> Finding {
         self.condition.cause = circumstances.cause;
+        self.condition.until = circumstances.until;
         self.condition.in_progress.clone_from(&circumstances.in_progress);
         self.condition.jobs.extend_from_slice(&circumstances.jobs);
         self

@@ -244,6 +244,7 @@ fn condition_report(now: Time, condition: &Condition, holds: bool) -> reports::C
         jobs: condition.jobs.clone(),
         blocked_jobs: condition.blocked_jobs.clone(),
         in_progress: condition.in_progress.clone(),
+        until: condition.until.map(|until| until.to_string()),
         links: condition.links.iter().map(|(from, to)| format!("{from}={to}")).collect(),
         clocks_ahead_ms: condition.peers.iter().filter_map(clock_word).collect(),
     }
@@ -289,7 +290,8 @@ fn is_same(one: &Condition, other: &Condition) -> bool {
     one.kind == other.kind
         && (one.severity, one.blocks_rollout) == (other.severity, other.blocks_rollout)
         && (&one.jobs, &one.blocked_jobs) == (&other.jobs, &other.blocked_jobs)
-        && (one.cause, &one.in_progress) == (other.cause, &other.in_progress)
+        && (one.cause, &one.in_progress, one.until)
+            == (other.cause, &other.in_progress, other.until)
         && causes(one) == causes(other)
         && (is_measured || one.detail == other.detail)
 }
@@ -318,6 +320,7 @@ mod tests {
             blocked_jobs: Vec::new(),
             in_progress: Vec::new(),
             cause: None,
+            until: None,
         };
 
         let report = condition_report(Time(7_654_321), &condition, true);

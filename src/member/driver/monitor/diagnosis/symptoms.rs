@@ -138,10 +138,15 @@ impl Symptoms {
         is_close_to_stalling(node, self.writes[1])
     }
 
-    /// Returns whether work has become stalled, or is stalled no longer.
-    pub(super) fn record_work(&mut self, stalled_since: Option<Time>) -> bool {
-        let is_new = self.work_stalled_since.is_some() != stalled_since.is_some();
-        self.work_stalled_since = stalled_since;
+    /// Returns whether a stall of the work has begun, changed or ended.
+    pub(super) fn record_work(
+        &mut self,
+        since: Option<Time>,
+        stall: Option<Circumstances>,
+    ) -> bool {
+        let is_new = self.stall.as_deref() != stall.as_ref();
+        self.work_stalled_since = since;
+        self.stall = stall.map(Box::new);
         is_new
     }
 

@@ -48,7 +48,7 @@ async fn each_leader_sets_up_once_before_it_admits_or_passes_its_probe() {
 async fn a_set_up_that_fails_or_hangs_moves_the_work_although_other_jobs_succeed() {
     for (fault, limit, text) in [
         (Database::Down, 3, "the state is unreadable"),
-        (Database::Hung, 32, "no progress for 30s"),
+        (Database::Hung, 302, "no progress for 5m"),
     ] {
         let site = Site::start_with(builder(MINUTE), healthy_jobs, with_set_up).await;
         let broken = move_to_broken(&site, fault).await;
@@ -65,23 +65,94 @@ async fn a_set_up_that_fails_or_hangs_moves_the_work_although_other_jobs_succeed
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_run_survives_one_failed_set_up_but_does_not_hold_the_requests_on_a_broken_member() {
-    for (recovers, starts) in [(true, 1), (false, 2)] {
-        let site = Site::start_with(builder(10 * SECOND), healthy_jobs, with_set_up).await;
-        let broken = move_to_broken(&site, Database::Down).await;
-        sleep(SET_UP / 4).await;
-        site.order(JobOrder::run("nightly")).await;
+async fn a_run_waits_for_a_member_whose_set_up_passes() {
+    let site = Site::start_with(builder(10 * SECOND), healthy_jobs, with_set_up).await;
+    let broken = move_to_broken(&site, Database::Down).await;
+    sleep(SET_UP / 4).await;
+    site.order(JobOrder::run("nightly")).await;
 
-        sleep(SET_UP).await;
-        if recovers {
-            site.world.state().broken_set_ups.clear();
-        }
-        let gap = site.wait(MINUTE).await;
+    let gap = site.wait(MINUTE).await;
 
-        assert!(gap <= 13 * SECOND, "{gap:?}");
-        assert_eq!(site.server().await == broken, recovers);
-        assert_eq!(site.world.state().nightly_starts, starts);
-    }
+    let state = site.world.state();
+    assert!(gap <= 3 * SECOND, "{gap:?}");
+    assert_eq!(state.nightly_starts, 1);
+    assert_ne!(*state.nightly.as_ref().unwrap().node(), broken);
+}
+
+/// Starts members whose set-up takes 35 s, and whose jobs record whether their leader's has ended.
+async fn start_with_slow_set_up(starts: &Arc<Mutex<Vec<bool>>>) -> TestCluster {
+    let starts = starts.clone();
+    let cluster = builder(MINUTE).start_jobs(move |_, elector| {
+        let loaded_in = Arc::new(Mutex::new(None));
+        let (loaded, starts) = (loaded_in.clone(), starts.clone());
+        let set_up = move |lead: Leadership| {
+            let loaded = loaded.clone();
+            async move {
+                sleep(35 * SECOND).await;
+                *loaded.lock().unwrap() = Some(lead.term());
+                Ok(())
+            }
+        };
+
+        let record = move |lead: &Leadership| {
+            starts.lock().unwrap().push(*loaded_in.lock().unwrap() == Some(lead.term()));
+        };
+        let record_run = record.clone();
+        let tally = Job::scheduled("tally", "2s", move |lead, _| {
+            record_run(&lead);
+            async { Ok(()) }
+        });
+        let consumer = Job::continuous("consumer", move |lead| {
+            record(&lead);
+            async move { Ok(lead.sleep(Duration::MAX).await?) }
+        });
+        [tally.timeout(SECOND), consumer, Requests::new(elector).with_set_up(set_up).job()]
+    });
+    cluster.await.unwrap()
+}
+
+#[tokio::test(start_paused = true)]
+async fn no_job_starts_before_the_set_up_and_the_wait_costs_no_run() {
+    let starts = Arc::default();
+    let cluster = start_with_slow_set_up(&starts).await;
+    sleep(MINUTE).await;
+    cluster.elector(cluster.leader().await).transfer_to(None).await.unwrap();
+
+    sleep(30 * SECOND).await;
+    let leader = cluster.elector(cluster.leader().await);
+    let tally = async || leader.status().await.jobs.into_iter().find(|it| it.name == "tally");
+    assert_eq!(tally().await.unwrap().waits_for.unwrap(), "set_up");
+    assert_eq!(leader.conditions(), []);
+
+    sleep(30 * SECOND).await;
+    let tally = tally().await.unwrap();
+    assert_eq!((tally.failures, tally.lost.len()), (0, 0));
+    let starts = starts.lock().unwrap();
+    assert!(starts.len() >= 60 && !starts.contains(&false), "{starts:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn jobs_behind_a_paused_set_up_page_and_make_up_no_run() {
+    let starts = Arc::default();
+    let cluster = start_with_slow_set_up(&starts).await;
+    sleep(MINUTE).await;
+
+    // This leader has loaded its state, so its jobs go on.
+    let first = cluster.elector(cluster.leader().await);
+    first.order_job(JobOrder::pause("requests")).await.unwrap();
+    starts.lock().unwrap().clear();
+    sleep(10 * SECOND).await;
+    assert_eq!(std::mem::take(&mut *starts.lock().unwrap()), [true; 5]);
+
+    first.transfer_to(None).await.unwrap();
+    sleep(5 * MINUTE).await;
+    let leader = cluster.elector(cluster.leader().await);
+    assert!(leader.conditions().iter().any(|it| it.kind.code() == "job_overdue"));
+
+    leader.order_job(JobOrder::resume("requests")).await.unwrap();
+    sleep(40 * SECOND).await;
+    let starts = starts.lock().unwrap();
+    assert!((2..10).contains(&starts.len()) && !starts.contains(&false), "{starts:?}");
 }
 
 #[tokio::test(start_paused = true)]
@@ -109,13 +180,13 @@ async fn a_long_set_up_needs_progress_or_a_timeout() {
     for (reports_progress, timeout, work_timeout, passes) in [
         (false, None, None, false),
         (true, None, None, true),
-        (false, Some(MINUTE), Some(SECOND), true),
-        (false, None, Some(MINUTE), true),
+        (false, Some(7 * MINUTE), Some(SECOND), true),
+        (false, None, Some(7 * MINUTE), true),
         (true, None, Some(SECOND), false),
     ] {
         let set_up = move |lead: Leadership| async move {
             for _ in 0..9 {
-                sleep(5 * SECOND).await;
+                sleep(40 * SECOND).await;
                 if reports_progress {
                     lead.alive();
                 }
@@ -134,7 +205,7 @@ async fn a_long_set_up_needs_progress_or_a_timeout() {
         let elector = cluster.elector(cluster.leader().await);
 
         // The limit ends with the set-up.
-        sleep(5 * MINUTE).await;
+        sleep(15 * MINUTE).await;
 
         let case = (reports_progress, timeout, work_timeout);
         assert_eq!(elector.readiness().leads, passes, "{case:?}");

@@ -148,6 +148,7 @@ fn report(history: &History, jobs: &JobProblems, condition: &Reported) -> Report
         report.jobs = details.jobs.to_vec();
         report.blocked_jobs = details.blocked_jobs.to_vec();
         report.in_progress = details.in_progress.to_vec();
+        report.until.clone_from(&details.until);
         report.text = (*details.text).to_owned();
     }
 

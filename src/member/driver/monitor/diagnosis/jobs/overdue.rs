@@ -1,11 +1,12 @@
 //! Finds the scheduled runs that should have started. An intended wait does not count: a backoff, a
-//! pause, a handover, or a run that an operator has ordered. A *hold* that nobody ordered (a job
+//! pause, a handover, a set-up, or a run that an operator has ordered. A *hold* that nobody ordered (a job
 //! waits for leadership to move, or for a clock that is behind) is listed apart, as only a ticket.
 
 use std::time::Duration;
 
 use super::Affected;
 use crate::member::work::running::RunningWork;
+use crate::observe::codes::WaitCode;
 use crate::observe::gauges::JobSummary;
 use crate::observe::job_table::{
     BACKOFF_MAX, Entry, FIRST_BACKOFF_MAX, MOVE_WAIT_MAX, Outcome, Reason, VICTIM_WAIT_MAX,
@@ -91,7 +92,10 @@ impl Overdue {
                 Some(due) => (due, retry_at(entry, outcome_at), ", is not retried"),
             };
 
-            let excused_until = excused_until(entry, jobs.leader_term, date).unwrap_or(WallTime(0));
+            let set_up = work.job_wait(name).filter(|wait| wait.code == WaitCode::SetUp);
+            let excused_until = excused_until(entry, jobs.leader_term, date)
+                .max(set_up.and_then(|wait| wait.until))
+                .unwrap_or(WallTime(0));
             let deadline = expected.max(excused_until) + (grace(entry) - CONFIRMATION);
 
             // A run that keeps failing blocks the next one. Each retry or new leader moves
