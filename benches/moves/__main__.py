@@ -15,7 +15,14 @@ def main() -> None:
     parser.add_argument("program", type=Path, help="the `hustings` to measure")
     parser.add_argument("baseline", type=Path, help="another, such as the last release")
     parser.add_argument("--rounds", type=int, default=6, help="failovers of each program (6)")
+    parser.add_argument(
+        "--period",
+        type=int,
+        help="instead, count the timely runs of a job with this period in seconds, during a drain",
+    )
     options = parser.parse_args()
+    if options.period is not None and options.period < 20:
+        parser.error("--period must be at least 20, because each run takes 11 s or more")
     if options.rounds < 1:
         parser.error("--rounds must be at least 1")
 
@@ -26,10 +33,13 @@ def main() -> None:
 
     # The harness reads this when it is imported.
     os.environ["HUSTINGS_PROGRAM"] = str(programs[0])
-    from measurements import compare
+    from measurements import compare, compare_schedules
 
     signal.signal(signal.SIGTERM, lambda number, _: sys.exit(128 + number))
-    compare(programs[0], programs[1], options.rounds)
+    if options.period:
+        compare_schedules(programs[0], programs[1], options.period)
+    else:
+        compare(programs[0], programs[1], options.rounds)
 
 
 if __name__ == "__main__":

@@ -23,13 +23,16 @@ COMMANDS = ("transfer", "drain")
 MOVES_PER_ROUND = 4
 # The limit, in seconds, from the end of the last run until the successor works.
 TARGET = 0.3
+# The due times of another job that are judged while a move waits, and the seconds that count as on time.
+DUE_TIMES = 9
+ON_TIME = 2
 
 
 class Subject(Cluster):
     """Three members of one program, which also sends their admin commands."""
 
-    def __init__(self, lab: Lab, name: str, program: Path) -> None:
-        super().__init__(lab, name, "python", [CONSUMER, REPORT])
+    def __init__(self, lab: Lab, name: str, program: Path, *more_jobs: Job) -> None:
+        super().__init__(lab, name, "python", [CONSUMER, REPORT, *more_jobs])
         self.program = str(program)
         self.random = random.Random(1)
 
@@ -103,6 +106,41 @@ class Subject(Cluster):
         began = time.time()
         os.kill(holder, signal.SIGSTOP)
         return self.next_line(began, CONSUMER, "start").time - began
+
+    def count_timely_runs(self, job: Job) -> int:
+        """Counts the job's runs that start on time while a drain waits for a much longer run."""
+        address = self.address(self.settle().node)
+        self.set_mode(REPORT, "hold")
+        self.cli("job", "run", address, REPORT.name)
+
+        # The job gets a history, and the drain begins just after one of its runs.
+        first = (time.time() // job.period + 1) * job.period
+        time.sleep(first - time.time() + job.length_ms / 1000)
+        self.next_line(first, job, "end")
+
+        with subprocess.Popen([self.program, "drain", address], stderr=subprocess.DEVNULL) as drain:
+            time.sleep(first + DUE_TIMES * job.period + ON_TIME - time.time())
+            drain.terminate()
+
+        starts = [it for it in self.lines() if (it.job, it.event) == (job.name, "start")]
+        return sum(it.due > first and it.time - it.due < ON_TIME for it in starts)
+
+
+def compare_schedules(program: Path, baseline: Path, period: int) -> None:
+    job = Job("sync", period, 0, max(11_000, period * 100))
+    with Lab() as lab:
+        subjects = [Subject(lab, "program", program, job), Subject(lab, "baseline", baseline, job)]
+        for subject in subjects:
+            subject.start(NODES)
+
+        # This only waits for timers, so both can do it at once.
+        with ThreadPoolExecutor(len(subjects)) as pool:
+            counts = pool.map(partial(Subject.count_timely_runs, job=job), subjects)
+            cells = [f"{count} of {DUE_TIMES}" for count in counts]
+
+    print("| runs that start on time while a drain waits | program | baseline |")
+    print("|---|---|---|")
+    print("|", " | ".join([f"{job.length_ms // 1000} s, every {period} s", *cells]), "|")
 
 
 def compare(program: Path, baseline: Path, rounds: int) -> None:
