@@ -89,13 +89,13 @@ async fn start_with_slow_set_up(starts: &Arc<Mutex<Vec<bool>>>) -> TestCluster {
             let loaded = loaded.clone();
             async move {
                 sleep(35 * SECOND).await;
-                *loaded.lock().unwrap() = Some(lead.term());
+                *loaded.lock().unwrap() = Some(lead.fence());
                 Ok(())
             }
         };
 
         let record = move |lead: &Leadership| {
-            starts.lock().unwrap().push(*loaded_in.lock().unwrap() == Some(lead.term()));
+            starts.lock().unwrap().push(*loaded_in.lock().unwrap() == Some(lead.fence()));
         };
         let record_run = record.clone();
         let tally = Job::scheduled("tally", "2s", move |lead, _| {
