@@ -201,7 +201,9 @@ def blocked_run_has_its_own_time(stage):
 
 def assert_remedy_has_deadline(stage, node, deadline):
     for text in (stage.output("status", stage.address(node)), stage.why()):
-        remedy = re.search(r"gives up on it at (\S+) .* hustings resign", " ".join(text.split()).replace("`", ""))
+        remedy = re.search(
+            r"gives up on it at (\S+) .* hustings resign", " ".join(text.split()).replace("`", "")
+        )
         assert remedy, text
         assert abs(datetime.fromisoformat(remedy[1]).timestamp() - deadline) < SLACK + 1
 
@@ -227,7 +229,9 @@ def move_waits_for_a_consumer(stage, mode):
     command = drain(stage, step.node)
     stage.watch_steps("consumer", step, SILENCE_LIMIT + 8 if mode == "block" else 4 * DRAIN_LIMIT)
     assert stage.notes("consumer", "start") == [step]
-    assert "job consumer (asked to stop" in stage.lab.logs() and "of at most" not in stage.lab.logs()
+    assert (
+        "job consumer (asked to stop" in stage.lab.logs() and "of at most" not in stage.lab.logs()
+    )
 
     end = stage.finish("consumer")
     assert command.wait(PATIENCE) == 0
