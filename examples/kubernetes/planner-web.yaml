@@ -68,8 +68,9 @@ spec:
       enableServiceLinks: false
       # Members do not use the Kubernetes API.
       automountServiceAccountToken: false
-      # The preStop sleep (5 s), the drain limit (10 s) and 21 s: see "Time to shut down" in docs/operations.md.
-      terminationGracePeriodSeconds: 36
+      # The preStop sleep (5 s), the drain limit (10 s), 21 s, and the server's open requests (30 s): see
+      # "Time to shut down" in docs/operations.md.
+      terminationGracePeriodSeconds: 66
       securityContext:
         runAsNonRoot: true
         runAsUser: 10001
@@ -91,7 +92,7 @@ spec:
       - name: planner
         # Replace with the name under which you pushed the image. The readiness probe needs sh, grep and curl in it.
         image: planner:1
-        command: [hustings, run, --standby, --, uvicorn, "app:app", --host, 0.0.0.0, --port, "8000"]
+        command: [hustings, run, --standby, --, uvicorn, "app:app", --host, 0.0.0.0, --port, "8000", --timeout-graceful-shutdown, "30"]
         env:
         - {name: HUSTINGS_CLUSTER, value: planner}
         - {name: HUSTINGS_STATEFULSET_SERVICE, value: planner}

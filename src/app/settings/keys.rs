@@ -99,7 +99,7 @@ static KEYS: &[Key] = keys! {
     socket in run: "/run/planner/socket", "none", "Serve leadership on this Unix socket; without a command, as a sidecar";
     socket_mode in run as SocketMode: "660", "600", "The socket's permissions, such as 660 to admit its group";
     stop_signal by stop_signal: "INT", "TERM", "The signal that asks the command to stop";
-    stop_target by stop_target: "command", "group; with standby, without a server's workers", "Who gets the stop signal: 'group' is the command's whole process group, and 'command' is only its main process";
+    stop_target by stop_target: "command", "group; with standby, the main process and the children of shells", "Who gets the stop signal: 'group' is the command's whole process group, and 'command' is only its main process";
     kill_holder as Switch: "true", "true with standby, else false", "Kill a socket client and its descendants if its cancelled work goes on beyond its timeout, or for 5m without one. The kill can wait up to 5m more if no other application is up";
 };
 

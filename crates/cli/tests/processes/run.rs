@@ -31,11 +31,11 @@ mod scratch;
 mod second_process;
 mod secrets;
 mod socket;
+mod standby_stops;
 mod start;
 mod stops;
 mod trace_ids;
 mod upgrade;
-mod workers;
 mod wrong_directory;
 
 use std::ffi::OsStr;

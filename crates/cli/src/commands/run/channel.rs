@@ -66,8 +66,8 @@ pub(super) enum StopTarget {
     Command,
     /// The command's process group.
     Group,
-    /// The group, without the workers that a server stops itself. See `guard/workers.rs`.
-    GroupExceptWorkers,
+    /// The processes of the group to which no other would pass it on. See `guard/topmost.rs`.
+    Topmost,
 }
 
 impl StopPolicy {

@@ -8,9 +8,10 @@
 //! hangs.
 
 mod session;
-mod workers;
+mod topmost;
 
 use std::ffi::OsString;
+use std::future::pending;
 use std::io;
 use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
@@ -28,16 +29,13 @@ use super::launcher::Listener;
 use super::reaper::Reaper;
 use super::signals::{Dispositions, SIGNAL_SKEW, Signals};
 use super::{alive_file, command, runtime_dir};
-use workers::Spared;
+use topmost::Topmost;
 
 /// The first argument of the guard. The socket and the command follow.
 pub(super) const ROLE: &str = "__guard";
 /// The time for *leftovers*, the processes that outlive the command, to end by themselves. A shell
 /// does not wait for the `gzip` in `exec > >(gzip > file)`.
 pub(super) const LEFTOVER_LIMIT: Duration = Duration::from_secs(2);
-/// Workers that their server has not stopped get the stop signal this long before SIGKILL, so that a
-/// parent which only waits for them can still clean up.
-const LAST_CALL: Duration = Duration::from_millis(500);
 
 /// Runs as the guard, until the supervisor and the command have both ended.
 pub(super) async fn run(arguments: &[OsString]) -> io::Result<()> {
@@ -94,8 +92,8 @@ struct Child {
     deadline: Deadline,
     /// The end of the drain limit. Set when a stop is requested.
     drain_until: Option<Timestamp>,
-    /// The processes that the stop signal has left out.
-    spared: Option<Spared>,
+    /// Set while the stop signal has reached only a part of the group.
+    topmost: Option<Topmost>,
     /// The stop was caused by a lease that was not renewed in time.
     has_lapsed: bool,
     /// Set once the command's own process has been reaped.
@@ -160,7 +158,7 @@ impl Guard {
             policy,
             deadline,
             drain_until: None,
-            spared: None,
+            topmost: None,
             has_lapsed: false,
             status: None,
             leftovers_until: Timestamp::NEVER,
@@ -224,12 +222,6 @@ impl Guard {
                 return Ending::Killed { is_late: child.has_succeeded() };
             }
 
-            match &mut child.spared {
-                Some(spared) if next.remaining() <= LAST_CALL => spared.signal_all(),
-                Some(spared) => spared.signal_abandoned(),
-                None => {}
-            }
-
             if child.policy.is_run && child.status.is_none() {
                 child.dispositions.update(child.pid);
             }
@@ -241,7 +233,8 @@ impl Guard {
             tokio::select! {
                 biased;
                 signal = self.signals.next() => child.note_signal(signal),
-                () = self.reaper.exited() => {}
+                () = self.reaper.exited() => child.signal_orphans(),
+                () = child.parent_exited() => child.signal_orphans(),
                 () = self.channel.readable(), if !self.is_orphan => {}
                 () = launcher.answer(starts_until) => {}
                 () = tokio::time::sleep(next.remaining().min(TICK)) => {}
@@ -321,25 +314,41 @@ impl Guard {
 impl Child {
     /// Sends the stop signal, and starts the drain limit unless it runs already.
     fn stop(&mut self, signal: i32) {
+        let is_first = self.drain_until.is_none();
         self.drain_until.get_or_insert(Timestamp::now().after(self.policy.drain_limit));
 
         let signal = Signal::from_named_raw(signal).unwrap_or(Signal::TERM);
+        // Wrappers leave SIGINT to the terminal, which sends it to the whole group.
+        let is_topmost = self.policy.target == StopTarget::Topmost && signal != Signal::INT;
+        self.topmost = if is_topmost && is_first { Topmost::begin(self.pid, signal) } else { None };
+
         match self.policy.target {
             StopTarget::Command if self.status.is_some() => {}
             StopTarget::Command => {
                 let _ = process::kill_process(self.pid, signal);
             }
-            StopTarget::Group => {
+            StopTarget::Topmost if self.topmost.is_some() => {}
+            StopTarget::Group | StopTarget::Topmost => {
                 let _ = process::kill_process_group(self.pid, signal);
-            }
-            StopTarget::GroupExceptWorkers => {
-                self.spared = Some(workers::signal_others(self.pid, signal));
             }
         }
 
         // A stopped process cannot handle the signal. Do not wake one that has no lease.
         if !self.deadline.terminate.has_passed() {
             let _ = process::kill_process_group(self.pid, Signal::CONT);
+        }
+    }
+
+    async fn parent_exited(&mut self) {
+        match &mut self.topmost {
+            Some(topmost) => topmost.parent_exited().await,
+            None => pending().await,
+        }
+    }
+
+    fn signal_orphans(&mut self) {
+        if let Some(topmost) = &mut self.topmost {
+            topmost.signal_orphans();
         }
     }
 

@@ -1,7 +1,7 @@
 //! The signals that `hustings run` passes on to the command.
 //!
 //! They go to the command's own process, not to its group. A command that inherits its stop signal
-//! as ignored is killed at the drain limit. With `WINCH` as the stop signal, resizing the terminal
+//! as ignored ends only by SIGKILL. With `WINCH` as the stop signal, resizing the terminal
 //! stops the member.
 
 use std::future::poll_fn;

@@ -116,7 +116,10 @@ async fn hand_over(elector: &Elector, drain_limit: Duration) {
 impl Runner {
     /// Runs the command once, and returns when its processes are gone. After a stop signal or
     /// `until`, the command is stopped only once this member has handed over, so that the socket
-    /// client that leads can finish its work. The work and the command share one drain limit.
+    /// client that leads can finish its work.
+    ///
+    /// Whoever sends one stop signal also sets the command's deadline. After a second signal or
+    /// `until`, the work and the command share one drain limit.
     pub(super) async fn run_standby(
         &mut self,
         elector: &Elector,
@@ -158,7 +161,7 @@ impl Runner {
         // The command does not depend on a lease, so the guard gets no deadline for killing it.
         guard.send(&GuardCommand::Start {
             launch,
-            stop: StopPolicy { drain_limit: self.stop.drain_limit.max(EXIT_TIME), ..self.stop },
+            stop: StopPolicy { drain_limit: Duration::MAX, ..self.stop },
             deadline: Deadline::of_lease(Time::NEVER),
         })?;
 
@@ -167,7 +170,9 @@ impl Runner {
         let mut signal = self.stop.signal;
         // The end of the drain limit, once the shutdown has begun.
         let mut drained_at = Timestamp::NEVER;
-        // Set once the command has been asked to stop.
+        let mut has_deadline = true;
+        let mut was_asked = false;
+        // Set once the command has been asked to stop with a deadline.
         let mut kill_at: Option<Timestamp> = None;
 
         loop {
@@ -184,15 +189,14 @@ impl Runner {
                         signal = self.stop_signal_for(received);
                         // A second signal stops the command without waiting for the elector.
                         should_stop = self.is_shutting_down;
+                        has_deadline = self.is_shutting_down;
                         self.begin_shutdown(elector);
                     } else {
                         guard.send(&GuardCommand::Forward(received.as_raw()))?;
                     }
                 }
                 () = &mut until, if !self.is_shutting_down => self.is_shutting_down = true,
-                () = &mut handed_over, if self.is_shutting_down && kill_at.is_none() => {
-                    should_stop = true;
-                }
+                () = &mut handed_over, if self.is_shutting_down && !was_asked => should_stop = true,
                 () = guard.readable() => {}
                 () = self.reaper.reap_next() => {}
                 () = sleep(overdue.unwrap_or_default()), if overdue.is_some() => {
@@ -204,13 +208,21 @@ impl Runner {
             if self.is_shutting_down {
                 drained_at = drained_at.min(now.after(self.stop.drain_limit));
             }
-            if should_stop {
+            if should_stop && has_deadline {
                 // The command gets the rest of the drain limit, and then time to exit.
                 let kill = *kill_at.get_or_insert(drained_at.max(now).after(EXIT_TIME));
                 guard.send(&GuardCommand::Renew(Deadline {
                     kill,
                     ..Deadline::of_lease(Time::NEVER)
                 }))?;
+            } else if should_stop {
+                info!(
+                    target: LOG_TARGET,
+                    "waiting for the command to exit. A second stop signal limits that to the drain_limit"
+                );
+            }
+            if should_stop {
+                was_asked = true;
                 guard.send(&GuardCommand::Stop(signal))?;
             }
         }

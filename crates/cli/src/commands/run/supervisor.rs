@@ -69,7 +69,7 @@ impl Supervisor {
             warn!(
                 target: LOG_TARGET,
                 "the stop signal was ignored when hustings started, and the command inherits that: \
-                 unless it installs a handler, it is killed at the drain limit"
+                 unless it installs a handler, only SIGKILL ends it"
             );
         }
 
@@ -201,8 +201,8 @@ impl Supervisor {
                 Ending::Killed { .. } => {
                     return warn!(
                         target: LOG_TARGET,
-                        "the command was killed: it did not end within the drain_limit. Set that above the time \
-                         that the work and then the command need to stop"
+                        "the command was killed: it did not end within the drain_limit, which applies after a \
+                         second stop signal, or if the member stops by itself"
                     );
                 }
                 _ if self.runner.is_shutting_down => {
@@ -362,12 +362,12 @@ impl Supervisor {
     }
 }
 
-/// Workers are spared only under `--standby`. Otherwise the command is the leader's work, and all
-/// of it must learn of the stop before the lease ends.
+/// Without `--standby` the command is the leader's work, and all of it must learn of the stop before
+/// the lease ends.
 fn stop_target(settings: &Settings, is_standby: bool) -> StopTarget {
     match settings.stop_target.as_deref() {
         Some("command") => StopTarget::Command,
-        None if is_standby => StopTarget::GroupExceptWorkers,
+        None if is_standby => StopTarget::Topmost,
         _ => StopTarget::Group,
     }
 }

@@ -5,12 +5,16 @@
 
 use std::fs;
 
+use rustix::process::{Pid, getpid};
+
+const SHELLS: [&str; 9] = ["sh", "ash", "bash", "busybox", "dash", "ksh", "ksh93", "mksh", "zsh"];
+
 /// The IDs are those of `/proc`, which may belong to an outer PID namespace.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(super) struct Process {
     pub(super) id: i32,
     pub(super) parent: i32,
-    pub(super) group: i32,
+    group: i32,
     session: i32,
 }
 
@@ -24,7 +28,23 @@ pub(super) fn others() -> Vec<Process> {
     all.filter(|process| process.session == own.session && process.id != own.id).collect()
 }
 
+/// Returns the running processes of a group. Lists none if their IDs are not this namespace's.
+pub(super) fn group(group: Pid) -> Vec<Process> {
+    if Process::read("self").is_none_or(|own| own.id != getpid().as_raw_pid()) {
+        return Vec::new();
+    }
+    others().into_iter().filter(|process| process.group == group.as_raw_pid()).collect()
+}
+
 impl Process {
+    /// Goes by the executable, since a process that runs a script has the script's name.
+    pub(super) fn is_shell(&self) -> bool {
+        let path = fs::read_link(format!("/proc/{}/exe", self.id)).unwrap_or_default();
+        let name = path.file_name().unwrap_or_default().to_string_lossy();
+        // An upgrade of the system may have replaced the file.
+        SHELLS.contains(&name.trim_end_matches(" (deleted)"))
+    }
+
     fn read(name: &str) -> Option<Process> {
         let stat = fs::read(format!("/proc/{name}/stat")).ok()?;
         Process::parse(&String::from_utf8_lossy(&stat))
