@@ -1,6 +1,8 @@
-"""A holder that stops responding keeps leadership only for a run that has time left."""
+"""A holder that stops responding keeps leadership only for an attempt that has time left."""
 
 import json
+import re
+import signal
 
 import pytest
 
@@ -45,6 +47,13 @@ def test_a_run_that_the_holder_never_began_gains_it_no_time(lab):
     await_order(holder)
 
     assert abs(seconds_until_replaced(member, tick) - SILENCE_LIMIT) < 2
+
+    # Unknown code has five minutes before the kill, unless the member stops.
+    left = wait_until(
+        lambda: re.search(r"is killed unless .* within (\d+) s", lab.logs()), "a plan"
+    )
+    assert 260 < int(left[1]) < 300 and process.poll() is None
+    member.signal(signal.SIGTERM)
     assert process.wait(TIMEOUT) < 0
 
 
@@ -75,8 +84,10 @@ def test_no_run_starts_during_a_block_and_each_lost_one_is_reported_once(lab):
     wait_until(lambda: lost() == skipped, "the losses are reported")
 
 
-def test_a_cancel_of_a_blocked_run_does_not_wait_for_a_continuous_job(lab):
-    member, holder, process = start(lab, {"name": "relay"}, {"name": "hung", "schedule": "@yearly"})
+@pytest.mark.parametrize("limit", [{}, {"timeout_ms": 3_600_000}])
+def test_a_cancel_of_a_blocked_run_does_not_wait_for_a_continuous_job(lab, limit):
+    relay = {"name": "relay", **limit}
+    member, holder, process = start(lab, relay, {"name": "hung", "schedule": "@yearly"})
     await_order(holder)
     member.order("run", "hung")
     await_order(holder)
@@ -89,21 +100,28 @@ def test_a_cancel_of_a_blocked_run_does_not_wait_for_a_continuous_job(lab):
     assert now() - began > 10
 
 
-def test_a_continuous_job_delays_only_the_kill(lab):
-    relay = {"name": "relay", "timeout_ms": 50_000}
+def test_a_continuous_job_without_a_timeout_delays_only_the_kill(lab):
+    relay = {"name": "relay"}
     member, holder, process = start(lab, relay)
     await_order(holder)
     holder.ask("renew")
-    began = now()
 
     assert abs(seconds_until_replaced(member, relay) - SILENCE_LIMIT) < 2
-    assert process.wait(40 + TIMEOUT) < 0
-    assert 60 < now() - began < 66
+    wait_until(lambda: "is killed unless" in lab.logs(), "the kill is planned")
+    assert process.poll() is None
 
 
-@pytest.mark.parametrize(("job", "limit"), [({}, SILENCE_LIMIT), ({"schedule": "1s"}, 40)])
+@pytest.mark.parametrize(
+    ("job", "limit"),
+    [
+        ({}, SILENCE_LIMIT),
+        ({"timeout_ms": 40_000}, 40),
+        ({"timeout_ms": 40_000, "schedule": "1s"}, 40),
+        ({"timeout_ms": 2000, "schedule": "1s"}, SILENCE_LIMIT),
+    ],
+)
 def test_the_renewals_of_a_blocked_event_loop_last_only_as_long(lab, job, limit):
-    _, holder, _ = start(lab, {"name": "writes", "timeout_ms": 40_000, **job})
+    _, holder, _ = start(lab, {"name": "writes", **job})
     await_order(holder)
     holder.ask("renew")
     began = now()

@@ -44,6 +44,7 @@ export class Connection {
   readonly #undeclared: Job[];
   readonly #endings: protocol.Ending[] = [];
   #mustSendStop = false;
+  #mustSendProgress = false;
   /** The end of the lease, or of the grace. */
   #cancelAt = Infinity;
   #timer: NodeJS.Timeout | undefined;
@@ -127,13 +128,20 @@ export class Connection {
       const blocker = lease.takeBlocker();
       if (blocker) news.blocker = blocker;
 
-      this.#mustSendStop = false;
+      this.#mustSendStop = this.#mustSendProgress = false;
       this.#send(protocol.renewLine(news, this.#endings));
     }
   }
 
   #hasReport(): boolean {
-    return this.#endings.length > 0 || this.#mustSendStop;
+    return this.#endings.length > 0 || this.#mustSendStop || this.#mustSendProgress;
+  }
+
+  #renewEarly(): void {
+    // Past the lease's end, a renewal would hide from the member that the event loop is blocked.
+    if (!this.#lease?.holds()) return;
+    this.#mustSendProgress = true;
+    this.#renew();
   }
 
   #send(line: string): void {
@@ -200,6 +208,7 @@ export class Connection {
   #leaseOf(grant: protocol.Answer): Lease {
     const testClock = testClocks.get(this.#path);
     const lease = new Lease(protocol.grantOf(grant), testClock);
+    lease.renewEarly = this.#renewEarly.bind(this);
     if (testClock !== undefined) testClock.lease = lease;
     return lease;
   }

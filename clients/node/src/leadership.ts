@@ -73,7 +73,7 @@ export function leadershipOf(lease: Lease): Leadership {
     signal: lease.signal,
     sleep: (ms) => sleep(lease, ms),
     alive: () => {
-      lease.hasProgress = true;
+      lease.recordProgress();
       lease.testClock?.alive(lease);
     },
     confirm: () => confirm(lease),

@@ -11,6 +11,8 @@ import { processWide } from "./process-wide.js";
 export const TIMER_MAX = 2 ** 31 - 1;
 /** The time that a continuous job gets to stop, unless the drain limit is very short or long. */
 export const STOP_TIME_MS = 10_000;
+/** Progress that follows a longer step is reported at once. */
+const QUICK_STEP_MAX_MS = 1000;
 /** The member names at most this many blocking sessions. */
 const BLOCKERS_MAX = 3;
 /** Only a test double grants a longer lease. */
@@ -96,6 +98,8 @@ export class Lease {
   onActivity: (() => void) | undefined;
   /** Called before the work can notice the loss. */
   beforeLoss: ((cause: DropCause) => void) | undefined;
+  /** Sends a renewal now, since the caller could block the event loop before the next one. */
+  renewEarly: (() => void) | undefined;
   /** From this time on, a loss is attributed to the drain limit. */
   #drainedAt = Infinity;
   readonly #lost = new AbortController();
@@ -135,6 +139,10 @@ export class Lease {
     }
     this.isDone ||= done;
     if (start.length > 0 || done) this.onOrders?.();
+  }
+
+  recordProgress(): void {
+    this.hasProgress = true;
   }
 
   takeProgress(): boolean {
@@ -235,6 +243,7 @@ export class Attempt extends Lease {
   readonly followsSuccess: boolean;
   blockers: Blocker[] = [];
   isBlockerReported = false;
+  #progressedAt = now();
 
   constructor(
     readonly parent: Lease,
@@ -252,6 +261,17 @@ export class Attempt extends Lease {
 
   override holds(): boolean {
     return !this.signal.aborted && this.parent.holds();
+  }
+
+  override recordProgress(): void {
+    super.recordProgress();
+
+    // If the next step blocked the event loop first, both steps would share one timeout.
+    const previous = this.#progressedAt;
+    this.#progressedAt = now();
+    if (this.start.workTimeout !== undefined && this.#progressedAt - previous > QUICK_STEP_MAX_MS) {
+      this.parent.renewEarly?.();
+    }
   }
 }
 

@@ -4,6 +4,7 @@ import asyncio
 import json
 import math
 import os
+import threading
 import time
 import weakref
 from collections import deque
@@ -216,6 +217,8 @@ class Connection:
         self._declared: asyncio.Future[Mapping[str, Any]] | None = None
         self._endings: deque[Ending] = deque()
         self._must_send_stop = False
+        self._must_send_progress = False
+        self._thread = threading.current_thread()
         _connections.add(self)
 
     async def declare(self, job: Job) -> bool:
@@ -332,6 +335,7 @@ class Connection:
         if self._lease is None:
             self._lease = Lease(answer)
             self._lease.renew_ahead = self._renew_ahead
+            self._lease.renew_early = self._renew_early
             self._settle(self._lease)
         lease = self._lease
         if lease.is_lost:
@@ -372,11 +376,18 @@ class Connection:
                 sleep=lease.take_sleep(),
                 blocker=lease.take_blocker(),
             )
-            self._must_send_stop = False
+            self._must_send_stop = self._must_send_progress = False
             self._channel.send(line)
 
     def _open_requests_max(self) -> int:
-        return UNANSWERED_MAX if self._endings or self._must_send_stop else 1
+        has_report = self._endings or self._must_send_stop or self._must_send_progress
+        return UNANSWERED_MAX if has_report else 1
+
+    def _renew_early(self) -> None:
+        # Past the lease's end, a renewal would hide from the member that the event loop is blocked.
+        if threading.current_thread() is self._thread and self._lease and self._lease.holds():
+            self._must_send_progress = True
+            self._renew()
 
     def _renew_ahead(self) -> bool:
         """Asks the member whether the lease holds, in any thread. The event loop may be blocked."""

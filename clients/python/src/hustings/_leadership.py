@@ -50,7 +50,7 @@ class BaseLeadership:
 
     def alive(self) -> None:
         """Reports progress. With a `work_timeout`, call it after each step."""
-        self._lease.has_progress = True
+        self._lease.record_progress()
 
     def fence_env(self) -> dict[str, str]:
         """Returns the variables with which a child process fences its writes as this leader.

@@ -17,6 +17,8 @@ STOP_TIME = 10.0
 SLEEP_UNREPORTED = 2.0
 # A longer sleep, in seconds, only waits for the stop.
 SLEEP_ENDLESS = 1e9
+# Progress that follows a step of more seconds is reported at once.
+QUICK_STEP_MAX = 1.0
 # The member names at most this many blocking sessions.
 BLOCKERS_MAX = 3
 # Only a test double grants a lease of more seconds.
@@ -88,6 +90,8 @@ class Lease:
         self.on_activity: Callable[[], object] = lambda: None
         # Asks the member whether the lease holds, without the event loop.
         self.renew_ahead: Callable[[], bool] = lambda: False
+        # Sends a renewal now, if the caller could block the event loop before the next one.
+        self.renew_early: Callable[[], object] = lambda: None
         self._drained_at = math.inf
         self._watchers: set[Callable[[], object]] = set()
 
@@ -137,6 +141,9 @@ class Lease:
     def take_failure(self) -> BaseException | None:
         failure, self.failure = self.failure, None
         return failure
+
+    def record_progress(self) -> None:
+        self.has_progress = True
 
     def take_progress(self) -> bool:
         # The member does not know that finishing work drains, and would apply the work timeout.
@@ -216,6 +223,7 @@ class Lease:
             self.before_loss(cause)
             self.is_lost = True
             self.renew_ahead = lambda: False
+            self.renew_early = lambda: None
             for attempt in self.attempts.values():
                 attempt.lose(cause)
             self.stop()
@@ -282,6 +290,7 @@ class Attempt(Lease):
         self.follows_success = self.job in parent.succeeded_jobs
         self.blockers: list[Blocker] = []
         self.is_blocker_reported = False
+        self._progressed_at = now()
 
         if order.get("due_ms") is None:
             self.is_stopping = parent.is_stopping
@@ -294,6 +303,14 @@ class Attempt(Lease):
 
     def holds(self) -> bool:
         return not self.is_lost and self.parent.holds()
+
+    def record_progress(self) -> None:
+        super().record_progress()
+
+        # If the next step blocked the event loop first, both steps would share one timeout.
+        previous, self._progressed_at = self._progressed_at, now()
+        if self.work_timeout_ms is not None and self._progressed_at - previous > QUICK_STEP_MAX:
+            self.parent.renew_early()
 
     def pass_time(self, sleeper: Lease, seconds: float) -> Generator[float]:
         return self.parent.pass_time(sleeper, seconds)

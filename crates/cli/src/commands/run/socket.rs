@@ -47,8 +47,8 @@ const LOG_TARGET: &str = "hustings::run::socket";
 
 /// The environment variable with the socket's path, for the command and for a sidecar.
 pub(super) const ENV_VAR: &str = "HUSTINGS_SOCKET";
-/// Without a `work_timeout`, a holder is replaced once it has not renewed for this long, unless a
-/// run has time left.
+/// Without a `work_timeout`, a holder is replaced once it has not renewed for this long, unless an
+/// attempt has time left.
 pub(super) const RENEWAL_TIMEOUT_DEFAULT: Duration = Duration::from_secs(30);
 /// The permissions of the socket by default, and of the files that record its leases.
 const PRIVATE_MODE: u32 = 0o600;

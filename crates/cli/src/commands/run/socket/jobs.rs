@@ -16,6 +16,7 @@ use hustings::types::Time;
 use tokio::sync::mpsc::UnboundedReceiver;
 use tokio::task::JoinSet;
 
+use super::RENEWAL_TIMEOUT_DEFAULT;
 use super::protocol::{Blocker, EndedAttempt, JobOrders, StartOrder, millis};
 use super::release_watch::Unfinished;
 
@@ -107,12 +108,20 @@ impl<'a> RemoteJobs<'a> {
         self.begun_id = self.sent().map(|(id, _)| id).fold(self.begun_id, u64::max);
     }
 
-    /// Until when a run that has time left may be what blocks a client, which was last heard at
-    /// `heard_at`. The member cannot tell which code blocks it, so each run gets its own time.
-    pub(super) fn runs_time_out_at(&self, heard_at: Time) -> Time {
-        let runs = self.begun().filter(|it| it.due_ms().is_some() && it.lead.holds_lease());
-        let ends = runs.map(|run| run.times_out_at().unwrap_or(heard_at + OWN_TIME_DEFAULT));
-        ends.max().unwrap_or(Time::ZERO)
+    /// Until when healthy code may be what blocks a client, which was last heard at `heard_at`. The
+    /// member cannot tell which code blocks it, so each attempt gets its own time.
+    pub(super) fn may_block_until(&self, heard_at: Time) -> Time {
+        // An operator who cancels a run has named the culprit, so only other runs still count.
+        let is_culprit_named = self.begun().any(Attempt::is_cancelled_by_order);
+        let least = if is_culprit_named { Time::ZERO } else { heard_at + RENEWAL_TIMEOUT_DEFAULT };
+
+        let live = self.begun().filter(|attempt| attempt.lead.holds_lease());
+        let ends = live.filter_map(|attempt| match attempt.due_ms() {
+            Some(_) => Some(attempt.times_out_at().unwrap_or(heard_at + OWN_TIME_DEFAULT)),
+            None if is_culprit_named => None,
+            None => attempt.times_out_at(),
+        });
+        ends.fold(least, Time::max)
     }
 
     /// Returns the attempts whose code may still run. `blocked_since`: when a blocked client was last
@@ -128,10 +137,11 @@ impl<'a> RemoteJobs<'a> {
             attempts.retain(|attempt| attempt.is_cancelled_by_order());
         }
 
+        // Without an attempt, the code that keeps the client from releasing may be a web request.
         let untimed_end = blocked_since.map_or(Time::NEVER, |since| since + OWN_TIME_DEFAULT);
         let ends = attempts.iter().map(|attempt| attempt.times_out_at().unwrap_or(untimed_end));
         Unfinished {
-            times_out_at: ends.max().unwrap_or(Time::ZERO),
+            times_out_at: ends.max().unwrap_or(untimed_end),
             jobs: attempts.iter().map(|attempt| self.name_of(attempt)).collect(),
         }
     }

@@ -81,7 +81,7 @@ struct Holder<'a> {
     answered_at: Time,
     /// When the work counts as stalled. The elector acts on that only until a handover begins.
     stalls_at: Time,
-    /// Until when a run puts that off, because it may be what blocks the client.
+    /// Until when an attempt puts that off, because it may be what blocks the client.
     may_block_until: Time,
     /// When the client's event loop last renewed.
     heard_at: Time,

@@ -1,8 +1,8 @@
 //! Judges a holder that does not respond: it is frozen, or its event loop is blocked.
 //!
-//! Without a `work_timeout`, such a holder is replaced after 30 s. But a healthy run may be in a long
-//! blocking call, so the runs in progress first get their own time. Continuous jobs and plain work
-//! never end, so only the kill waits for theirs (`socket/release_watch.rs`).
+//! Without a `work_timeout`, such a holder is replaced after 30 s. But a healthy job may be in a long
+//! blocking call, so the attempts in progress first get their own time. For plain work, and for a
+//! continuous job without a `timeout`, only the kill waits (`socket/release_watch.rs`).
 
 use hustings::elector::LossCause;
 use hustings::internal::{CANCEL_LIMIT, LeadershipInternals, OWN_TIME_DEFAULT, WorkEvent};
@@ -54,8 +54,8 @@ impl Holder<'_> {
         }
     }
 
-    /// Gives the runs of a blocked client their own time. A `work_timeout` is the user's own limit on
-    /// silence, and replaces that.
+    /// Gives the attempts of a blocked client their own time. A `work_timeout` is the user's own limit
+    /// on silence, and replaces that.
     pub(super) fn check_block(&mut self) {
         let now = hustings::clock::now();
         let is_blocked = self.is_blocked();
@@ -71,8 +71,8 @@ impl Holder<'_> {
         if is_blocked {
             jobs.withdraw_unsent(true);
             if self.policy.work_timeout.is_none() {
-                // One tick later, the scheduler has recorded the run as timed out.
-                until = until.max(jobs.runs_time_out_at(self.heard_at) + TICK);
+                // One tick later, the scheduler has recorded the attempt as timed out.
+                until = until.max(jobs.may_block_until(self.heard_at) + TICK);
             }
         }
 
@@ -85,7 +85,7 @@ impl Holder<'_> {
             warn!(
                 target: LOG_TARGET,
                 "the client is frozen, or its event loop is blocked. It keeps leadership for up to \
-                 {} s more, because a run has time left. To end that, use `hustings job cancel`",
+                 {} s more, because a job has time left. To end that, use `hustings resign`",
                 until.since(now).as_secs() + 1
             );
         }
