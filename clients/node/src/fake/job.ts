@@ -106,11 +106,6 @@ export class FakeJob {
     return this.isContinuous ? this.entry.restartAt : this.entry.nextDue;
   }
 
-  expireRetries(now: number): void {
-    const run = this.nextRun();
-    if (run?.hasExpired(this.declared, now)) this.close(run, "lost");
-  }
-
   skipPaused(now: number): void {
     const { entry } = this;
     if (!entry.isPaused || entry.nextDue > now) return;

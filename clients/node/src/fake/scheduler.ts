@@ -74,7 +74,6 @@ export class FakeScheduler {
 
     const start = [];
     for (const job of this.idleJobs()) {
-      job.expireRetries(now);
       if (this.startAt(job, now) > now) continue;
       const id = ++lastId;
       this.running.set(id, { job, timesOutAt: now + job.timeout, stopBy: Infinity });

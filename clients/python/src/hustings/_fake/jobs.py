@@ -93,10 +93,6 @@ class FakeJob:
             return math.inf
         return self.entry.next_due if self.schedule else self.entry.restart_at
 
-    def expire_retries(self, now: float) -> None:
-        if (run := self.next_run()) and run.has_expired(self.declared, now):
-            self.close(run, has_succeeded=False)
-
     def skip_paused(self, now: float) -> None:
         entry = self.entry
         if not entry.is_paused or entry.next_due > now:

@@ -81,7 +81,6 @@ class FakeScheduler:
 
         answer = {**self.drive_handover(now), **self._end_attempts(now), "start": []}
         for job in self._idle_jobs():
-            job.expire_retries(now)
             if self._start_at(job, now) <= now:
                 number = next(self._ids)
                 self.running[number] = Running(job, rounded(now + job.timeout))
