@@ -18,6 +18,7 @@ COMMANDS = {
     "node": ["node", str(DRIVERS / "node_jobs.mjs")],
     "python": [sys.executable, str(DRIVERS / "python_jobs.py"), "async"],
     "blocking": [sys.executable, str(DRIVERS / "python_jobs.py"), "blocking"],
+    "plain": [sys.executable, str(DRIVERS / "python_jobs.py"), "plain"],
 }
 IDLE = {"v": 1, "state": "idle"}
 REPORT = {"name": "report", "schedule": "1s"}

@@ -65,15 +65,12 @@ async def answer_questions(lead: hustings.Leadership) -> None:
         lead.alive()
 
 
-async def report(lead: hustings.Leadership) -> None:
-    """A scheduled job. A crash can repeat a run, so the due time is the key of its row."""
-    await asyncio.to_thread(enter_fence, lead)
-    await asyncio.to_thread(write_report, lead)
-
-
-def write_report(lead: hustings.Leadership) -> None:
-    with connect() as db, hustings.fence.transaction(db, "answers", lead):
-        db.execute(REPORT, [str(lead.due)])
+def report(lead: hustings.blocking.Leadership) -> None:
+    """A scheduled job, in a thread. A crash can repeat a run, so the due time is its row's key."""
+    with connect() as db:
+        hustings.fence.enter(db, "answers", lead)
+        with hustings.fence.transaction(db, "answers", lead):
+            db.execute(REPORT, [str(lead.due)])
 
 
 def enter_fence(lead: hustings.Leadership) -> None:

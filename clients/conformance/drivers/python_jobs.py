@@ -1,6 +1,7 @@
-"""Runs jobs in Python. Usage: python_jobs.py async|blocking JOBS. See ../test_jobs.py.
+"""Runs jobs in Python. Usage: python_jobs.py async|plain|blocking JOBS. See ../test_jobs.py.
 
-JOBS is a JSON list of objects, each with the arguments of `job_of`.
+JOBS is a JSON list of objects, each with the arguments of `job_of`. With `plain`, the asyncio client
+gets plain functions.
 """
 
 import asyncio
@@ -67,7 +68,7 @@ async def lead_until_sigterm(jobs):
 
 with reporting():
     jobs = [job_of(**job) for job in json.loads(sys.argv[2])]
-    if sys.argv[1] == "async":
+    if sys.argv[1] != "blocking":
         asyncio.run(lead_until_sigterm(jobs))
     else:
         signal.signal(signal.SIGTERM, signal.default_int_handler)

@@ -127,7 +127,6 @@ def test_a_bad_job_is_refused_at_start(fake, fields, cause):
         ([], "is empty"),
         (Job("a", nothing_async), "a list of"),
         ([nothing_async], "contains"),
-        ([Job("a", nothing)], "is not an async function"),
         ([Job("a", nothing_async)] * 2, "duplicate name"),
         ([Job(str(n), nothing_async) for n in range(129)], "limit of 128"),
     ],

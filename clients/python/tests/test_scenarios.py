@@ -56,11 +56,14 @@ def act(member, method, *arguments):
     getattr(member, "ask_to_stop" if method == "stop" else method)(*arguments[:2], **options)
 
 
-@pytest.mark.parametrize("start", [start_async, hustings.blocking.start])
+@pytest.mark.parametrize(
+    ("start", "is_async"),
+    [(start_async, True), (start_async, False), (hustings.blocking.start, False)],
+)
 @pytest.mark.parametrize("scenario", SCENARIOS, ids=lambda scenario: scenario["name"])
-def test_scenario(scenario, start):
+def test_scenario(scenario, start, is_async):
     events = []
-    jobs = [job_of(events, start is start_async, **job) for job in scenario["jobs"]]
+    jobs = [job_of(events, is_async, **job) for job in scenario["jobs"]]
 
     with FakeMember(timeout=10) as member, start(jobs):
         for step in scenario["steps"]:

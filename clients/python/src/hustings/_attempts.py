@@ -1,25 +1,31 @@
 """Starts and cancels the attempts of jobs as the member orders, and reports how they ended."""
 
 import asyncio
+import contextlib
+import contextvars
 import functools
 import inspect
 from collections.abc import AsyncGenerator, Awaitable, Callable, Generator
 
+from . import _blocking_leadership as blocking
 from . import _django
 from ._connection import Endpoint, Link
 from ._errors import STAY_IN_WORK, LeadershipLost, describe, log
 from ._execution import Execution, check_result, keeping_failure
 from ._fence.limits import name_blocker
 from ._holder import Holder
-from ._job import NEEDS_ASYNC, Job
+from ._job import Job, is_plain
 from ._leadership import Leadership
 from ._lease import Attempt, Lease
 from ._protocol import Ending
 from ._system import after_fork
+from ._threads import allowing_exit, start_thread
 from ._tracing import traced
 
 # Runs a job's code. It raises that code's exception, or stores it as the attempt's `failure`.
 Call = Callable[[Job, Attempt], Awaitable[None]]
+
+NEEDS_ASYNC = "is not an async function: define it with `async def`"
 
 # This process's attempts, each with its endpoint's key. They can outlast the call that began them.
 _running: dict[Attempt, tuple[object, asyncio.Task[object]]] = {}
@@ -34,7 +40,38 @@ def overdue_attempt(endpoint: Endpoint) -> Attempt | None:
     return None
 
 
-async def call_in_task(job: Job, attempt: Attempt) -> None:
+async def call_job(job: Job, attempt: Attempt) -> None:
+    """Runs a job of the asyncio client."""
+    await (_call_in_thread if is_plain(job._work) else _call_in_task)(job, attempt)
+
+
+async def _call_in_thread(job: Job, attempt: Attempt) -> None:
+    subject = f"the work of job {job.name!r}"
+
+    def call() -> object:
+        with traced(attempt):
+            result = job._work(blocking.Leadership(attempt))
+            # A decorator may have made the function awaitable, as with `asyncio.to_thread`.
+            if inspect.isawaitable(result) and hasattr(job._work, "__wrapped__"):
+                return result
+            check_result(subject, result)
+            return None
+
+    in_context = functools.partial(contextvars.copy_context().run, allowing_exit, call)
+    ended = start_thread(f"hustings.job.{job.name}", attempt, in_context)
+
+    # Cancellation cannot end a thread. Once the attempt is lost, its `Execution` waits for the
+    # thread in place of this task, which would keep `asyncio.run` from returning.
+    while not ended.done() and not attempt.is_lost:
+        with contextlib.suppress(asyncio.CancelledError):
+            await asyncio.wrap_future(ended)
+
+    if ended.done() and inspect.isawaitable(result := ended.result()):
+        with traced(attempt):
+            check_result(subject, await result)
+
+
+async def _call_in_task(job: Job, attempt: Attempt) -> None:
     """Even `sys.exit(0)` is a failure here: a signal handler may have called it in mid-run."""
     with traced(attempt):
         subject = f"the work of job {job.name!r}"
@@ -45,7 +82,10 @@ async def call_in_task(job: Job, attempt: Attempt) -> None:
             raise TypeError(f"{subject} {NEEDS_ASYNC}")
         else:
             # Its effects have happened, so a failure would only repeat them.
-            log.warning("%s has blocked the event loop. Its work %s", attempt, NEEDS_ASYNC)
+            log.warning(
+                "%s has blocked the event loop. Define its work with `def`, which gets a thread",
+                attempt,
+            )
 
 
 def _is_left_undone(job: Job, result: object) -> bool:

@@ -21,7 +21,6 @@ _UNIT_MS = {
 }
 _DURATION_PART = r"([0-9]+(?:\.[0-9]+)?) *([a-z]+) *"
 
-NEEDS_ASYNC = "is not an async function: define it with `async def`, or use hustings.blocking"
 NEEDS_BLOCKING = "is an async function: use hustings.while_leader or hustings.leading"
 
 
@@ -30,8 +29,9 @@ class Job:
 
     Args:
         name: Identifies the job across releases: 1 to 64 letters, digits or `-_.:/`.
-        work: Called as `work(lead)` for each attempt. It is an async function, or a plain one for
-            `hustings.blocking`.
+        work: Called as `work(lead)` for each attempt. An async function runs on the event loop. A
+            plain one runs in a new thread, and gets a `hustings.blocking.Leadership`. A lambda or
+            a callable object runs on the event loop, except under `hustings.blocking`.
         schedule: A period such as `"15m"`, or cron such as `"30 2 * * * Europe/Berlin"` or
             `"@daily"`. Without one, the job is continuous: it runs until `lead.stopping`.
         timeout: Seconds, a timedelta, or a text such as `"10m"`. It limits each attempt of a
@@ -98,9 +98,8 @@ def jobs_of(work: object, *, is_async: bool) -> tuple[Job, ...]:
     for job in work:
         if not isinstance(job, Job):
             raise TypeError(f"the list of jobs contains {job!r}: pass hustings.Job(name, work)")
-        if _is_async(job._work) not in (is_async, None):
-            problem = NEEDS_ASYNC if is_async else NEEDS_BLOCKING
-            raise TypeError(f"the work of job {job.name!r} {problem}")
+        if not is_async and _is_async(job._work):
+            raise TypeError(f"the work of job {job.name!r} {NEEDS_BLOCKING}")
     return tuple(work)
 
 
@@ -116,15 +115,24 @@ def parse_duration_ms(text: str) -> float | None:
     return sum(float(count) * _UNIT_MS[unit] for count, unit in parts)
 
 
-def _is_async(work: Callable[..., object]) -> bool | None:
-    """Returns None if only a call can tell, as for a lambda or a decorator's wrapper."""
+def is_plain(work: Callable[..., object]) -> bool:
+    """Whether the work is a plain `def`, and no decorator of it is async.
+
+    A lambda or a callable object is not: it often only passes arguments to an async function.
+    """
+    if _is_async(work):
+        return False
+    if isinstance(work, functools.partial):
+        return is_plain(work.func)
+    if wrapped := getattr(work, "__wrapped__", None):
+        return is_plain(wrapped)
+    return inspect.isroutine(work) and getattr(work, "__name__", "<lambda>") != "<lambda>"
+
+
+def _is_async(work: Callable[..., object]) -> bool:
     while isinstance(work, functools.partial):
         work = work.func
-    if inspect.iscoroutinefunction(work) or inspect.iscoroutinefunction(type(work).__call__):
-        return True
-    if inspect.isroutine(work) and not hasattr(work, "__wrapped__"):
-        return None if getattr(work, "__name__", "<lambda>") == "<lambda>" else False
-    return None
+    return inspect.iscoroutinefunction(work) or inspect.iscoroutinefunction(type(work).__call__)
 
 
 def _check_work(name: str, work: object) -> None:

@@ -9,7 +9,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from typing import cast
 
 from . import _connection
-from ._attempts import Call, JobRunner, call_in_task, overdue_attempt
+from ._attempts import Call, JobRunner, call_job, overdue_attempt
 from ._connection import Endpoint, Link
 from ._errors import log
 from ._execution import check_result
@@ -40,12 +40,13 @@ async def while_leader[T](
     work before it cancels that. A second cancellation does not wait. A work function that cancels
     this call itself has finished, as if it had returned.
 
-    With a list of jobs, each attempt is a task, and this runs until it is cancelled. Scheduled runs
-    then get the `drain_limit` to finish, without `lead.stopping`. Continuous jobs go on meanwhile.
+    With a list of jobs, this runs until it is cancelled. Scheduled runs then get the `drain_limit`
+    to finish, without `lead.stopping`. Continuous jobs go on meanwhile. An attempt of an async job
+    is a task, and one of a plain job is a new thread. Both inherit the caller's context variables.
 
     Each attempt has its own `lead`. Once the attempt is cancelled or has ended, `lead.confirm` and
     `hustings.fence` raise, and a return is no success. In a job, `sys.exit` is a failure, except
-    with status 0 in a blocking job. In a single loop, this call releases and passes it on.
+    with status 0 in a plain job. In a single loop, this call releases and passes it on.
 
     Libraries can swallow a cancellation. So after 1 s, cancelled work is cancelled again every
     0.1 s, with the tasks that it awaits. Cleanup in a `finally`, `except` or `async with` gets the
@@ -99,7 +100,7 @@ async def contend[T](
     work: Callable[[Leadership], Awaitable[T]] | Sequence[Job],
     endpoint: Endpoint,
     link: Link,
-    call: Call = call_in_task,
+    call: Call = call_job,
 ) -> T:
     try:
         result = await _lead_each_time(work, endpoint, link, call)

@@ -20,16 +20,18 @@ import os
 import sys
 import threading
 import traceback
+import weakref
 from collections.abc import Callable, Generator, Sequence
 from concurrent.futures import Future
 from queue import SimpleQueue
-from typing import Any, Self, cast
+from typing import Any, Self
 
 from . import _connection, _django, _exit, _leadership, _lease, _who_leads, _work
 from ._blocking_leadership import Leadership
 from ._errors import HustingsError, log
 from ._execution import check_result
 from ._job import NEEDS_BLOCKING, Job, jobs_of
+from ._threads import allowing_exit, is_exit_status_0, keeping_failure, start_thread
 from ._tracing import preload, traced
 
 __all__ = ["Background", "Leadership", "leader", "start", "while_leader"]
@@ -151,7 +153,7 @@ class _Runner[T]:
             socket, work, jobs, is_async=False, is_background=is_background
         )
         self._endpoint = endpoint
-        self.work_threads: set[threading.Thread] = set()
+        self.work_threads: weakref.WeakSet[threading.Thread] = weakref.WeakSet()
         # The newest lease of plain work in the background.
         self._lease: _lease.Lease | None = None
         self._work, self._pid, self._is_stopping = work, os.getpid(), False
@@ -178,7 +180,7 @@ class _Runner[T]:
             lead, ended = turn
             _django.close_dead_connections()
             lease = lead._lease
-            result = _keeping_failure(lease, functools.partial(_call_work, self._work, lead))
+            result = keeping_failure(lease, functools.partial(_call_work, self._work, lead))
 
             if lease.failure is not None and not isinstance(lease.failure, Exception):
                 error = lease.failure
@@ -249,33 +251,19 @@ class _Runner[T]:
         return await self._in_new_thread("hustings.work", lead._lease, call)
 
     async def _call_in_thread(self, job: Job, attempt: _lease.Attempt) -> None:
-        call = functools.partial(_call_job, job, attempt)
+        call = functools.partial(allowing_exit, _call_job, job, attempt)
         await self._in_new_thread(f"hustings.job.{job.name}", attempt, call)
 
-        # As for a command, status 0 is a success: a script's `main` often ends that way.
-        if _is_exit_status_0(attempt.failure):
-            attempt.failure = None
-
     async def _in_new_thread[R](self, name: str, lease: _lease.Lease, call: Callable[[], R]) -> R:
-        """A new thread has no stale thread-local state, such as a dead database connection."""
-        ended: asyncio.Future[R] = self._loop.create_future()
+        def work() -> R:
+            self.work_threads.add(threading.current_thread())
+            return call()
 
-        def run() -> None:
-            result = _keeping_failure(lease, call)
-            if os.getpid() == self._pid:
-                _django.close_connections()
-                self._post(lambda: ended.set_result(result))
-
-        thread = threading.Thread(target=run, name=name, daemon=True)
-        self.work_threads.add(thread)
-        try:
-            thread.start()
-            # Cancellation cannot end a thread, and the work lasts until it does.
-            while not ended.done():
-                with contextlib.suppress(asyncio.CancelledError):
-                    await asyncio.wait([ended])
-        finally:
-            self.work_threads.remove(thread)
+        ended = asyncio.wrap_future(start_thread(name, lease, work))
+        # Cancellation cannot end a thread, and the work lasts until it does.
+        while not ended.done():
+            with contextlib.suppress(asyncio.CancelledError):
+                await asyncio.wait([ended])
         return ended.result()
 
     async def _pass_on(self, lead: _leadership.Leadership) -> T:
@@ -293,23 +281,10 @@ class _Runner[T]:
         return ended.result()
 
 
-def _keeping_failure[T](lease: _lease.Lease, call: Callable[[], T]) -> T:
-    """Calls the work. Its exception goes to `lease.failure`, and the result is then not used."""
-    try:
-        return call()
-    except BaseException as error:  # noqa: BLE001 - the lease thread reports it
-        lease.failure = error
-        return cast("T", None)
-
-
 def _is_orderly_exit(error: BaseException) -> bool:
     """Outside the main thread, such an exception ends only the work, and the process lives on."""
     is_main = threading.current_thread() is threading.main_thread()
-    return is_main and (isinstance(error, KeyboardInterrupt) or _is_exit_status_0(error))
-
-
-def _is_exit_status_0(error: BaseException | None) -> bool:
-    return isinstance(error, SystemExit) and error.code in (None, 0)
+    return is_main and (isinstance(error, KeyboardInterrupt) or is_exit_status_0(error))
 
 
 def _call_work[T](work: Callable[[Leadership], T], lead: Leadership) -> T:
