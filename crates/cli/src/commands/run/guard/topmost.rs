@@ -35,7 +35,7 @@ impl Topmost {
     /// Waits until there may be a new orphan. Cancel safe.
     pub(super) async fn parent_exited(&mut self) {
         if self.exits.join_next().await.is_none() {
-            pending().await
+            pending::<()>().await;
         }
     }
 
@@ -81,5 +81,5 @@ async fn exit_of(pid: Pid) {
 
 #[cfg(not(target_os = "linux"))]
 async fn exit_of(_: Pid) {
-    pending().await
+    pending::<()>().await;
 }
