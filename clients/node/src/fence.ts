@@ -21,8 +21,9 @@ import type { Leadership } from "./leadership.js";
 
 export interface FenceOptions {
   /**
-   * The milliseconds that a statement may take. The transaction may be idle for half of that. By
-   * default, they are 2000 and 1000 plus the member's `tolerate_pauses`.
+   * The milliseconds that a statement may wait for a lock, unless the session has a `lock_timeout`.
+   * The transaction may be idle for half of that. By default, they are 2000 and 1000 plus the
+   * member's `tolerate_pauses`. The wait for the resource is three times that for a lock.
    */
   waitMax?: number;
   /**

@@ -200,12 +200,22 @@ test("no write is lost in silence, or escapes the block", async (t) => {
   assert.deepEqual(await committed(), []);
 });
 
-test("a slow statement's error names waitMax, and keeps its code", async (t) => {
-  const { pool } = await database(t);
-  const slow = (client) => client.query("SELECT pg_sleep(60)");
+test("the error of a long wait for a lock names waitMax, and keeps its code", async (t) => {
+  const { pool, client } = await database(t);
+  await client.query("BEGIN; LOCK orders");
   const named = /the fence of 'orders' has waitMax 600, .* raise waitMax/;
-  const call = transaction(pool, "orders", leader(1), slow, { waitMax: 600 });
-  await assert.rejects(call, { code: "57014", message: named, stack: named });
+  const call = transaction(pool, "orders", leader(1), (db) => add(db, 1), { waitMax: 600 });
+  await assert.rejects(call, { code: "55P03", message: named, stack: named });
+});
+
+test("a slow statement has the session's limit, also after a nested block", async (t) => {
+  const { pool } = await database(t);
+  const body = async (client) => {
+    await client.query("SELECT pg_sleep(1.3); SET LOCAL statement_timeout = 300");
+    const nested = transaction(client, "other", leader(1), (db) => db.query("SELECT pg_sleep(5)"), PATIENT);
+    await assert.rejects(nested, { code: "57014", message: /^canceling statement/ });
+  };
+  await transaction(pool, "orders", leader(1), body, { waitMax: 1200 });
 });
 
 test("a successor ends the stalled transaction of a former leader", async (t) => {
@@ -413,13 +423,14 @@ test("the documented calls of Drizzle and Knex write in the fenced transaction",
 });
 
 test("an ORM's error is reported with its cause and its limit, and without its values", async (t) => {
-  const { pool } = await database(t);
+  const { pool, client } = await database(t);
   const logged = t.mock.method(globalThis.console, "error", () => undefined);
+  await client.query("SELECT pg_advisory_lock(1)");
 
   for (const [body, cause] of [
     [(db) => drizzle(db).insert(ORDERS).values({ number: "secret" }), /invalid input syntax/],
     [(db) => knex({ client: "pg" })("orders").insert({ number: "secret" }).connection(db), /invalid input syntax/],
-    [(db) => drizzle(db).execute(sql`SELECT ${"secret"}::text, pg_sleep(60)`), /waitMax.*statement timeout/],
+    [(db) => drizzle(db).execute(sql`SELECT ${"secret"}::text, pg_advisory_lock(1)`), /waitMax.*lock timeout/],
   ]) {
     const error = await transaction(pool, "orders", leader(1), body, { waitMax: 600 }).catch((error) => error);
     logFailure("the job", error);

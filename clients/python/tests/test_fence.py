@@ -165,8 +165,8 @@ async def test_a_timeout_in_the_block_is_not_retried(request):
     async with Store("asyncpg", request).connect() as db:
         await db.enter(leader(1))
         with pytest.raises(Exception, match="statement timeout"):
-            async with db.fenced(leader(1), wait_max=0.6):
-                await db.run("SELECT pg_sleep(60)")
+            async with db.fenced(leader(1)):
+                await db.run("SET LOCAL statement_timeout = 100; SELECT pg_sleep(60)")
 
 
 @pytest.mark.parametrize("missing", ["neither", "raft_fence", "raft_fence_group"])

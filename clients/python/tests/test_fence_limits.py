@@ -51,12 +51,25 @@ async def test_a_joined_block_that_awaits_too_long(store, db):
 
 
 @each_postgres_driver
-async def test_a_slow_statement(store, db):
-    with pytest.raises(Exception, match="wait_max.*statement timeout") as raised:
+async def test_a_long_wait_for_a_lock(store, db):
+    with store.plain() as other, pytest.raises(Exception, match="lock timeout") as raised:
+        other.execute("BEGIN; LOCK orders")
         async with db.fenced(leader(1), wait_max=WAIT_MAX):
-            await db.run("SELECT pg_sleep(60)")
+            await db.run("DELETE FROM orders")
 
-    assert_names_the_limit(raised.value, "a statement ran")
+    assert_names_the_limit(raised.value, "waited too long for a lock")
+
+
+@each_postgres_driver
+async def test_a_slow_statement_has_the_sessions_limit_also_after_a_nested_block(store, db):
+    async with db.fenced(leader(1), wait_max=1.2):
+        await db.run("SELECT pg_sleep(1.3)")
+        await db.run("SET LOCAL statement_timeout = 300")
+        with pytest.raises(Exception, match="statement timeout") as raised:
+            async with db.fenced(leader(1), "other"):
+                await db.run("SELECT pg_sleep(5)")
+
+    assert "wait_max" not in describe(raised.value)
 
 
 @each_postgres_driver

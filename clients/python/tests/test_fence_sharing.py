@@ -16,7 +16,7 @@ pytestmark = pytest.mark.xdist_group("postgres")
 PRINT_LIMITS = """import os, sys, psycopg, hustings
 def work(lead):
     with psycopg.connect(sys.argv[1]) as db, hustings.fence.transaction(db, "orders", lead):
-        names = ["statement_timeout", "idle_in_transaction_session_timeout"]
+        names = ["lock_timeout", "idle_in_transaction_session_timeout"]
         print(f"limits {[db.execute('SHOW ' + name).fetchone()[0] for name in names]}")
 work(None) if "HUSTINGS_FENCE" in os.environ else hustings.blocking.while_leader(work)"""
 

@@ -16,8 +16,8 @@ const ENTERED_MAX: usize = 10_000;
 /// How long `blockers` is trusted. Later, those database sessions may be doing something else.
 const BLOCKERS_LIFETIME: Duration = Duration::from_secs(30);
 const ERROR_CHAIN_MAX: usize = 16;
-/// PostgreSQL's code for a statement that has timed out.
-const TIMED_OUT: &str = "57014";
+/// PostgreSQL's codes for `statement_timeout` and `lock_timeout`.
+const TIMED_OUT: [&str; 2] = ["57014", "55P03"];
 
 #[derive(Debug, Default)]
 pub(crate) struct Fences {
@@ -121,8 +121,10 @@ impl Fences {
         let chain = successors(Some(error), |error| (*error).source()).take(ERROR_CHAIN_MAX);
         let details = format!("{:?}", Vec::from_iter(chain)).replace('\\', "");
 
+        let has_timed_out = TIMED_OUT.iter().any(|code| details.contains(code));
+
         let mut found = lines.lines().filter_map(|line| line.split_once('\t'));
-        match found.find(|(table, _)| details.contains(table) && details.contains(TIMED_OUT)) {
+        match found.find(|(table, _)| has_timed_out && details.contains(table)) {
             Some((_, blocker)) => WorkFailure::of_error(format_args!("{failure}; {blocker}")),
             None => failure,
         }

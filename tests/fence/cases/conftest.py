@@ -7,7 +7,7 @@ from writer import DRIVERS, Writer
 RESET = """SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = 'app';
 ALTER ROLE app RESET ALL;
 DROP SCHEMA IF EXISTS tenant, app, "Other" CASCADE;
-DROP TABLE IF EXISTS writes, counter, raft_fence, raft_fence_group;
+DROP TABLE IF EXISTS writes, counter, seen, raft_fence, raft_fence_group;
 SET ROLE app;
 CREATE TABLE writes (token int, attempt int);
 CREATE TABLE counter AS SELECT 0 AS number"""

@@ -110,7 +110,7 @@ def test_the_default_limits_bear_a_pause_and_a_batch_and_an_explicit_one_wins(db
     db.query("ALTER ROLE app SET statement_timeout = '1s'")
     writer = entered(start(driver, 1))
     # By default a block may idle for 3 s. An explicit `wait_max` of 2 s allows only 1 s, so
-    # `strict` fails. It limits each statement and not their total, so the 5 s of `batch` pass.
+    # `strict` fails. Nothing limits the total, so the 5 s of `batch` pass.
     paused = writer.write(2.0).inside()
     queued = [writer.write(shared=shared) for shared in (True, False)]
     batch = writer.write(*["SELECT pg_sleep(0.2)"] * 25, resource="batch", wait_max=2)
@@ -236,7 +236,7 @@ def test_a_row_lock_on_another_table_is_not_blamed(db, start, driver):
 
         error = writer.write(INCREMENT, wait_max=1, fails_attempt=True).result()
 
-    assert "statement timeout" in error and "pg_terminate_backend" not in error
+    assert "lock timeout" in error and "pg_terminate_backend" not in error
 
 
 def test_row_locks_before_the_fence_are_warned_of(start, driver):

@@ -5,8 +5,17 @@ import time
 
 import pytest
 from database import PROXIED, Proxy, wait_until
-from test_cases import PATIENT, TAKEOVER_MAX, TOKENS, WAITERS, each_mode, entered, results
-from writer import RUST, Writer
+from test_cases import (
+    INCREMENT,
+    PATIENT,
+    TAKEOVER_MAX,
+    TOKENS,
+    WAITERS,
+    each_mode,
+    entered,
+    results,
+)
+from writer import RELEASE, RUST, Writer
 
 # What the recipe holds between its lock statement and its check, for token 1 of the writers' group.
 RECIPE_LOCKS = """SELECT pg_advisory_xact_lock(key), pg_advisory_xact_lock(key # 1)
@@ -56,6 +65,60 @@ def test_writers_that_queue_stay_on_the_short_path(db, start, driver):
         assert logged().count("DO $$") <= 10, name
 
 
+@each_mode
+def test_a_write_at_read_committed_leaves_no_dead_row(db, start, driver, shared):
+    versions = "SELECT ctid FROM raft_fence UNION ALL SELECT ctid FROM raft_fence_group"
+    writer = settled(start(driver, 1, is_volatile=False))
+    before = db.query(versions)
+
+    # A new attempt's first write takes the long path.
+    writer.retry()
+    for options in [{}, {"times": 3}, {"before": "SELECT 1"}]:
+        assert writer.write(shared=shared, **options).result() == "done"
+        assert db.query(versions) == before, options
+
+
+@pytest.mark.parametrize("level", ["repeatable read", "serializable"])
+@pytest.mark.parametrize(
+    "drivers", [("asyncpg", "pg"), ("pg", RELEASE), (RELEASE, "psycopg")], ids="-".join
+)
+@pytest.mark.parametrize("is_short", [False, True], ids=["long", "short"])
+def test_a_stricter_block_sees_the_one_that_it_waited_for(db, start, level, drivers, is_short):
+    db.query(f"ALTER ROLE app SET default_transaction_isolation = '{level}'")
+    first, second = [start(name, 1, is_volatile=True) for name in drivers]
+    if is_short:
+        entered(first)
+        entered(second)
+    else:
+        entered(start(drivers[0], 1, is_volatile=True))
+    holder = first.write(INCREMENT, "hold", **PATIENT).inside()
+    queued = second.write(INCREMENT, **PATIENT)
+    wait_until("it waits", lambda: db.query(WAITERS))
+
+    first.go()
+
+    assert results([holder, queued]) == {"done"}
+    assert db.query("SELECT number FROM counter") == [2]
+
+
+@pytest.mark.parametrize("driver", ["psycopg", "asyncpg", "pg"])
+def test_the_rewrite_follows_a_change_of_the_isolation_level(db, driver):
+    version = "SELECT xmin::text FROM raft_fence_group WHERE resource = 'orders'"
+    db.query("ALTER ROLE app SET log_statement = 'all'", "admin")
+
+    with contextlib.closing(Writer(driver, db.url(), 1)) as writer:
+        entered(writer)
+        for level, rewrites in [("serializable", True), ("read committed", False)]:
+            db.query(f"ALTER ROLE app SET default_transaction_isolation = '{level}'")
+            for is_short in (False, True):
+                before = db.query(version)
+                with server_log(db) as logged:
+                    assert writer.write().result() == "done"
+
+                assert (db.query(version) != before) == rewrites, (level, is_short)
+                assert ("DO $$" not in logged()) == is_short, level
+
+
 def test_a_transaction_adds_few_round_trips(db, driver):
     def count(**options):
         before = proxy.round_trips
@@ -74,13 +137,13 @@ def test_a_transaction_adds_few_round_trips(db, driver):
 
 
 @each_mode
-def test_a_write_waits_for_longer_than_a_statement_may_take(db, start, driver, shared):
+def test_a_write_waits_for_the_resource_longer_than_for_another_lock(db, start, driver, shared):
     writer = settled(start(driver, 1))
     holder = writer.write("hold", **PATIENT).inside()
 
     with server_log(db) as logged:
         queued = writer.write(shared=shared, wait_max=2)
-        wait_until("its first wait has timed out", lambda: "statement timeout" in logged())
+        wait_until("its first wait has timed out", lambda: "lock timeout" in logged())
     writer.go()
 
     assert results([holder, queued]) == {"done"}

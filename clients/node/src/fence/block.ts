@@ -51,7 +51,7 @@ export async function transaction<T>(session: Session, claim: Claim, body: Body<
 
 /** Takes the fence again after a conflict. No statement of the user's has run by then. */
 async function retrying(session: Session, claim: Claim, open: (isEarly: boolean) => Promise<void>): Promise<void> {
-  const earlyUntil = performance.now() + WAITS * claim.statementMax;
+  const earlyUntil = performance.now() + WAITS * claim.lockMax;
   let triesLeft = WAITS;
 
   for (;;) {

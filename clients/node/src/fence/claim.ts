@@ -11,14 +11,14 @@ import type { Attempt, Blocker, Lease } from "../lease.js";
 import type { Request } from "./borrowing.js";
 import { entriesOf } from "./entries.js";
 import { type Identity, identityFromEnvironment, identityOf } from "./identity.js";
-import { codeOf, LOCK_TIMED_OUT, TIMED_OUT } from "./limits.js";
+import { codeOf, hasTimedOut } from "./limits.js";
 import * as postgres from "./postgres.js";
 import { brokenError, type Session } from "./session.js";
-import { REWRITE_ROWS, SELECT_ROWS, shortValues } from "./short.js";
+import { rewriting, shortValues } from "./short.js";
 import * as sql from "./sql.js";
 import { type Facts, logCreation } from "./tables.js";
 
-/** A transaction waits for the resource this many times as long as a statement may take. */
+/** A transaction waits for the resource this many times as long as for any other lock. */
 export const WAITS = 3;
 const WAIT_MAX_DEFAULT = 2000;
 const TOLERANCE_DEFAULT = 2000;
@@ -63,7 +63,7 @@ export class Restart extends Error {}
 export class Claim {
   readonly isShared: boolean;
   readonly hasDefaultLimits: boolean;
-  readonly statementMax: number;
+  readonly lockMax: number;
   readonly idleMax: number;
   /** The age in milliseconds at which a former leader's transaction is terminated. */
   readonly #grace: number;
@@ -104,7 +104,7 @@ export class Claim {
     this.hasDefaultLimits = options.waitMax === undefined;
     const pause = this.hasDefaultLimits ? toleratedPause(this.#attempt?.parent ?? lease) : 0;
     this.#grace = Math.floor(Math.round(waitMax) / 2);
-    this.statementMax = Math.round(waitMax) + pause;
+    this.lockMax = Math.round(waitMax) + pause;
     this.idleMax = this.#grace + pause;
   }
 
@@ -127,8 +127,8 @@ export class Claim {
   }
 
   /**
-   * Begins a transaction, takes the fence, and runs the statements `after`. With `rewrites`, it fails
-   * to serialize (SQLSTATE 40001) if its snapshot misses a block that it has waited for.
+   * Begins a transaction, takes the fence, and runs the statements `after`. With `rewrites`, above READ
+   * COMMITTED, it fails with 40001 if its snapshot misses another such block that it has waited for.
    */
   async begin(session: Session, rewrites: boolean, after: string[]): Promise<void> {
     const entries = entriesOf(this.#identity.lease);
@@ -191,7 +191,7 @@ export class Claim {
   request(): Request {
     const { lease } = this.#identity;
     const abortError = () => this.#endedRefusal();
-    return { resource: this.resource, waitLimit: WAITS * this.statementMax, signal: lease?.signal, abortError };
+    return { resource: this.resource, waitLimit: WAITS * this.lockMax, signal: lease?.signal, abortError };
   }
 
   /**
@@ -227,12 +227,11 @@ export class Claim {
     const last = this.isShared ? [this.#fill(postgres.SHORT_LATE_LOCKS, short)] : after;
 
     try {
-      const verb = rewrites && !this.isShared ? REWRITE_ROWS : SELECT_ROWS;
-      return await this.#takeShort(session, before, { ...short, verb }, last);
+      const take = rewrites && !this.isShared ? rewriting(short.isolation) : postgres.SHORT_TAKE;
+      return await this.#takeShort(session, before, this.#fill(take, short), last);
     } catch (error) {
       const code = codeOf(error);
-      const hasTimedOut = (code === TIMED_OUT || code === LOCK_TIMED_OUT) && !String(error).includes("user request");
-      if (hasTimedOut || code === NO_TABLE) {
+      if ((hasTimedOut(error) && !String(error).includes("user request")) || code === NO_TABLE) {
         this.#missesTables = code === NO_TABLE;
         throw new Restart();
       }
@@ -246,12 +245,12 @@ export class Claim {
   /** The caller's transaction cannot be restarted after a timeout, so this does not wait. */
   async #joinShort(session: Session, short: Values): Promise<boolean> {
     const hasTurn = (await session.fetch(this.#fill(postgres.SHORT_READY, short))) === "true";
-    return hasTurn && this.#takeShort(session, [], { ...short, verb: SELECT_ROWS }, []);
+    return hasTurn && this.#takeShort(session, [], this.#fill(postgres.SHORT_TAKE, short), []);
   }
 
-  async #takeShort(session: Session, before: string[], short: Values, after: string[]): Promise<boolean> {
+  async #takeShort(session: Session, before: string[], take: string, after: string[]): Promise<boolean> {
     const began = performance.now();
-    const statements = [...before, this.#fill(postgres.SHORT_TAKE, short), ...after];
+    const statements = [...before, take, ...after];
     try {
       const rows = await session.countRows(statements.join("; "));
       this.#isShort = rows.at(-1 - after.length) === (this.#identity.stamp === undefined ? 1 : 2);
@@ -322,7 +321,6 @@ export class Claim {
         row_lock: sharesLock ? "" : "FOR NO KEY UPDATE",
         is_deferred: sharesLock,
         rewrites: rewrites && !this.isShared,
-        is_prepared: false,
         may_create: mayCreate,
         needs_row: needsRow,
         entered_table: String(this.#enteredTable),
@@ -351,7 +349,7 @@ export class Claim {
       token: this.#identity.token,
       stamp: this.#identity.stamp ?? "NULL",
       group_keys: this.#identity.groupKeys.join(", "),
-      statement_ms: this.statementMax,
+      lock_ms: this.lockMax,
       idle_ms: this.idleMax,
       grace_ms: this.#grace,
       ...more,

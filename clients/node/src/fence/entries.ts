@@ -22,9 +22,9 @@ export class Entries {
     return this.#entered.get(resource);
   }
 
-  recordKey(resource: string, { has_tables, table, key }: Facts): void {
+  recordKey(resource: string, { has_tables, table, key, isolation }: Facts): void {
     if (!has_tables || table === null || key === null || !this.hasEntered(resource)) return;
-    this.#entered.set(resource, { table, key: BigInt(key) });
+    this.#entered.set(resource, { table, key: BigInt(key), isolation });
   }
 
   /** Calls `lock`. A shared block first waits for an entry that is in progress. */

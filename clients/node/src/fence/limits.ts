@@ -8,8 +8,8 @@ import type { Claim } from "./claim.js";
 import type { Session } from "./session.js";
 
 // The SQLSTATEs of statement_timeout, lock_timeout and idle_in_transaction_session_timeout.
-export const TIMED_OUT = "57014";
-export const LOCK_TIMED_OUT = "55P03";
+const TIMED_OUT = "57014";
+const LOCK_TIMED_OUT = "55P03";
 const IDLE_TIMED_OUT = "25P03";
 
 /** An error passes through each block around the one that has explained it. */
@@ -40,13 +40,16 @@ export function nameBlocker(error: unknown, blockers: Blocker[]): void {
   if (!(error instanceof Error) || explained.has(error)) return;
 
   const root = rootOf(error);
-  const hasTimedOut = codeOf(root) === TIMED_OUT || codeOf(root) === LOCK_TIMED_OUT;
-  const blocker = hasTimedOut ? blockerOf(root, blockers) : undefined;
+  const blocker = hasTimedOut(root) ? blockerOf(root, blockers) : undefined;
   if (blocker !== undefined) explain(error, `seen at the fence: ${blocker}`);
 }
 
 export function codeOf(error: unknown): unknown {
   return (error as { code?: unknown } | null | undefined)?.code;
+}
+
+export function hasTimedOut(error: unknown): boolean {
+  return codeOf(error) === TIMED_OUT || codeOf(error) === LOCK_TIMED_OUT;
 }
 
 /** A timeout that comes before the fence's is the application's own. */
@@ -64,11 +67,14 @@ async function causeOf(error: Error, session: Session, claim: Claim, elapsed: nu
 
   // The fence's own wait names its cause, and a cancellation is the application's.
   const isExplained = /^the fence of|user request/.test(error.message);
-  if (code !== TIMED_OUT || elapsed < claim.statementMax || isExplained) return undefined;
+  if (!hasTimedOut(error) || isExplained) return undefined;
 
   const blocker = blockerOf(error, await claim.findBlockers(session));
-  if (blocker !== undefined) return `a statement outlasted waitMax, and ${blocker}`;
-  return blame(claim, "a statement ran or waited for a lock too long. Shorten it or the transaction that blocks it");
+  if (blocker !== undefined) return `a statement timed out, and ${blocker}`;
+  if (code !== LOCK_TIMED_OUT || elapsed < claim.lockMax) return undefined;
+
+  const remedy = "Shorten the transaction that holds it, set a longer lock_timeout";
+  return blame(claim, `a statement waited too long for a lock. ${remedy}`);
 }
 
 function rootOf(error: Error): Error {
@@ -82,7 +88,7 @@ function blockerOf(error: Error, blockers: Blocker[]): string | undefined {
 }
 
 function blame(claim: Claim, advice: string): string {
-  const limit = claim.hasDefaultLimits ? "its default limits" : `waitMax ${claim.statementMax}`;
+  const limit = claim.hasDefaultLimits ? "its default limits" : `waitMax ${claim.lockMax}`;
   const above = claim.hasDefaultLimits ? ` above ${2 * claim.idleMax}` : "";
   return `the fence of ${inspect(claim.resource)} has ${limit}, and ${advice}, or raise waitMax${above}`;
 }

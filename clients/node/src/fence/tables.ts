@@ -12,6 +12,7 @@ export interface Facts {
   table: number | null;
   /** The hash from which the advisory locks follow, in decimal. */
   key: string | null;
+  isolation: string;
   database: string;
   schema: string;
   server_started: number;

@@ -105,9 +105,10 @@ def transaction(
         db: The connection or session through which the block writes.
         resource: A name that you choose for the data to protect.
         lead: The work's argument. Leave it out under plain `hustings run`.
-        wait_max: In PostgreSQL, the seconds that a statement may take. The transaction may be idle
-            for half of that. If you leave it out, the member's `tolerate_pauses` is added to both.
-            SQLite waits for the `timeout` of the connection instead.
+        wait_max: In PostgreSQL, the seconds that a statement may wait for a lock, unless the
+            session has a `lock_timeout`. The transaction may be idle for half of that. If you leave
+            it out, the member's `tolerate_pauses` is added to both. The wait for the resource is
+            three times that for a lock. SQLite waits for the `timeout` of the connection instead.
         shared: Lets the block run beside other shared ones. Use it for writes that do not depend on
             what the block reads. SQLite always has one writer.
 

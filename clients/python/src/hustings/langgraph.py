@@ -54,7 +54,7 @@ class _Access(enum.Enum):
     APPEND = enum.auto()
     # LangGraph prunes under REPEATABLE READ, which must be set before the fence's first statement.
     PRUNE = enum.auto()
-    # Reads, and migrations, which may take longer than `wait_max`.
+    # Reads, and migrations, which may wait for locks for longer than `wait_max`.
     UNFENCED = enum.auto()
 
 

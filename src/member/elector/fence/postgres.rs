@@ -46,7 +46,7 @@
 //! The recipe knows only `key` and its marker, and fails if two sessions have that marker. Shared
 //! writers therefore leave the marker out, and such a successor cannot end their sessions. A shared
 //! writer that freezes in an exchange while it has the late locks holds it up until the connection
-//! closes.
+//! closes. One in Rust holds it up while its statement runs.
 //!
 //! Such a successor ends only one session at each try, so waiting writers could keep overtaking it.
 //! A writer that has waited for over 1 s therefore leaves the short path, and sleeps for 0.2 s if
@@ -54,9 +54,13 @@
 //!
 //! # Time limits
 //!
-//! The fence's limits replace the session's own until the commit. By default, a statement gets
-//! `tolerate_pauses` plus 2 s, and the idle time is 1 s less. For this, `tolerate_pauses` counts in
-//! whole seconds, and as at least 2 s.
+//! A block's statements keep the session's `statement_timeout`, because a successor ends a former
+//! leader's session whatever it runs. Two limits serve a successor that lacks the right to do so.
+//! They last until the commit:
+//!
+//! - `lock_timeout` is `tolerate_pauses` plus 2 s by default, unless the session or an earlier fence
+//!   of the transaction has set one. `tolerate_pauses` counts in whole seconds, and as at least 2 s.
+//! - The idle time is 1 s less, and replaces the session's own.
 //!
 //! | a successor ends | by default | with `wait_max` |
 //! |---|---|---|
@@ -65,10 +69,14 @@
 //!
 //! # Isolation above `READ COMMITTED`
 //!
-//! In Python and Node, an exclusive block that begins its own transaction rewrites a row of
-//! `raft_fence_group`. It therefore gets SQLSTATE 40001 if its snapshot misses the block that it
-//! has waited for. The client retries that while it takes the fence, but never repeats the caller's
-//! statements. In an open transaction, a former leader may get 40001 in place of the refusal.
+//! At these levels, an exclusive block of Python or Node that begins its own transaction rewrites a
+//! row of `raft_fence_group`. It therefore gets SQLSTATE 40001 if its snapshot misses such a block
+//! that it has waited for. The client retries that while it takes the fence, but never repeats the
+//! caller's statements. In an open transaction, a former leader may get 40001 in place of the
+//! refusal.
+//!
+//! Any other write only locks the rows. A rewrite leaves a dead row, and while another session holds
+//! a snapshot, each later write has to read past all of those.
 //!
 //! # Missing tables
 //!
@@ -141,7 +149,8 @@ enum Tables {
 }
 
 struct Limits {
-    statement_ms: u128,
+    /// A statement's wait for one lock. The wait for the resource is three times as long.
+    lock_ms: u128,
     idle_ms: u128,
     /// A former leader's younger transaction is waited for, and not ended.
     grace_ms: u128,
@@ -182,7 +191,7 @@ async fn take_long_path(
         include_str!("postgres/prepare.sql"),
         resource_hex = resource.hex_name(),
         group_keys = lead.fence().group_key(),
-        statement_ms = limits.statement_ms,
+        lock_ms = limits.lock_ms,
     );
     let facts = db.fetch(prepare).await.map_err(failed)?.ok_or(NO_RESULT)?;
     let facts: Facts = serde_json::from_str(&facts).or(Err(NO_RESULT))?;
@@ -194,7 +203,7 @@ async fn take_long_path(
     let fences = &lead.session.fences;
     let is_first_call = fences.databases().is_empty();
     let mut entry = fences.begin_entry(&resource.name);
-    for _ in 0..limits.statement_ms / NAP_MS {
+    for _ in 0..limits.lock_ms / NAP_MS {
         if !resource.is_shared || !matches!(entry, FenceEntry::InProgress) {
             break;
         }
@@ -320,12 +329,11 @@ fn open_statement(
         mode = if resource.is_shared { "shared" } else { "exclusive" },
         lock_suffix = if shares_lock { "_shared" } else { "" },
         row_lock = if shares_lock { "FOR SHARE" } else { "FOR NO KEY UPDATE" },
-        statement_ms = limits.statement_ms,
+        lock_ms = limits.lock_ms,
         idle_ms = limits.idle_ms,
         grace_ms = limits.grace_ms,
         waited_ms = limits.waited_ms,
         wait_max_name = "wait_max",
-        is_prepared = true,
         // These two are off, as they need control of the transaction's end and of its beginning.
         is_deferred = false,
         rewrites = false,
@@ -392,7 +400,7 @@ impl Limits {
 
         let grace_ms = wait_ms / 2;
         Ok(Limits {
-            statement_ms: wait_ms + pause_ms,
+            lock_ms: wait_ms + pause_ms,
             idle_ms: grace_ms + pause_ms,
             grace_ms,
             waited_ms: 0,

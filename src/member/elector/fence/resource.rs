@@ -73,8 +73,9 @@ impl FencedResource {
         self
     }
 
-    /// Sets the time that a statement may take in PostgreSQL, from 2 ms to a day. The transaction
-    /// may be idle for half of it. By default, both limits
+    /// Sets the time that a statement may wait for a lock in PostgreSQL, from 2 ms to a day, unless
+    /// the session has a `lock_timeout`. The transaction may be idle for half of it, and wait for
+    /// the resource three times as long. By default, these limits
     /// [follow `tolerate_pauses`](crate::guide::fences#limits). SQLite has its `busy_timeout`.
     #[must_use]
     pub const fn wait_max(mut self, wait_max: Duration) -> FencedResource {

@@ -148,7 +148,7 @@ class _Retries:
     """Decides whether to take the fence again, in a transaction without the user's statements."""
 
     def __init__(self, claim: Claim, *, after_disconnect: bool) -> None:
-        self._deadline = time.monotonic() + WAITS * claim.statement_max
+        self._deadline = time.monotonic() + WAITS * claim.lock_max
         self._after_disconnect = after_disconnect
         self._tries_left = WAITS
 

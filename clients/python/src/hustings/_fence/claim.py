@@ -22,7 +22,7 @@ from .identity import identity_of
 from .short import ShortPath, statements_for
 from .tables import Facts
 
-# A transaction waits for the resource this many times as long as a statement may take.
+# A transaction waits for the resource this many times as long as for any other lock.
 WAITS = 3
 _NO_TABLE = "42P01"
 # Those of statement_timeout and lock_timeout.
@@ -102,7 +102,7 @@ class Claim:
         self._pause = _tolerated_pause(self._lease) if self.has_default_limits else 0
 
     @property
-    def statement_max(self) -> float:
+    def lock_max(self) -> float:
         return self.wait_max + self._pause
 
     @property
@@ -183,8 +183,8 @@ class Claim:
     async def open(self, driver: Driver, *, is_new: bool, rewrites: bool = False) -> None:
         """Locks the resource until the transaction ends, and stores the token or refuses it.
 
-        `is_new`: the transaction has run no statement. `rewrites`: raise 40001 if the snapshot
-        misses an exclusive block that has committed during the wait.
+        `is_new`: the transaction has run no statement. `rewrites`: above READ COMMITTED, raise
+        40001 if the snapshot misses another such block that has committed during the wait.
         """
         if not driver.has_advisory_locks():
             await self._store_token(driver)
@@ -319,7 +319,7 @@ class Claim:
             await driver.execute(self._fill(sql.AFTER_BLOCK, check=self._fill(check)))
 
     def _entering(self, driver: Driver) -> contextlib.AbstractAsyncContextManager[None]:
-        patience = self.statement_max if self.is_shared else 0
+        patience = self.lock_max if self.is_shared else 0
         return self._entries.entering(self.resource, driver, patience)
 
     def _opening(self, rewrites: bool = False, creates: bool = False) -> str:
@@ -331,7 +331,6 @@ class Claim:
             row_lock="" if shares_lock else "FOR NO KEY UPDATE",
             is_deferred=shares_lock,
             rewrites=rewrites and not self.is_shared,
-            is_prepared=False,
             may_create=creates,
             needs_row=self._needs_row(),
             entered_table=self._entered_table,
@@ -340,19 +339,19 @@ class Claim:
         )
 
     def _limits_ms(self) -> tuple[int, int]:
-        """Returns the limits of a statement and of the idle time."""
+        """Returns the limits of a wait for a lock and of the idle time."""
         if not 0.002 <= self.wait_max <= 86_400:
             raise ValueError(f"wait_max is {self.wait_max!r}: pass seconds, from 0.002 to 86400")
-        return round(1000 * self.statement_max), round(1000 * self.idle_max)
+        return round(1000 * self.lock_max), round(1000 * self.idle_max)
 
     def _fill(self, template: str, **values: object) -> str:
-        statement_ms, idle_ms = self._limits_ms()
+        lock_ms, idle_ms = self._limits_ms()
         return template.format(
             resource_hex=self.resource.encode().hex(),
             token=self._token,
             stamp="NULL" if self._stamp is None else self._stamp,
             group_keys=", ".join(map(str, self._group_keys)),
-            statement_ms=statement_ms,
+            lock_ms=lock_ms,
             idle_ms=idle_ms,
             grace_ms=round(500 * self.wait_max),
             **values,

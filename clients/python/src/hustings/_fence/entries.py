@@ -19,8 +19,9 @@ class Entries:
         self.databases = EnteredDatabases()
         # A first try has failed on the server, which logs that, because its search path has no fence.
         self.has_missed_path = False
-        # For each resource, the table's id and the key of the locks, where it was last fenced.
-        self._entered: dict[str, tuple[int, int] | None] = {}
+        # For each resource, the table's id, the key of the locks and the isolation level, where it was
+        # last fenced.
+        self._entered: dict[str, tuple[int, int, str] | None] = {}
         self._entering: dict[str, Driver] = {}
 
     def has_entered(self, resource: str) -> bool:
@@ -29,12 +30,12 @@ class Entries:
     def forget(self, resource: str) -> None:
         self._entered.pop(resource, None)
 
-    def key_of(self, resource: str) -> tuple[int, int] | None:
+    def key_of(self, resource: str) -> tuple[int, int, str] | None:
         return self._entered.get(resource)
 
     def record_key(self, resource: str, facts: Facts) -> None:
         if facts.table and facts.key and self.has_entered(resource):
-            self._entered[resource] = (facts.table, int(facts.key))
+            self._entered[resource] = (facts.table, int(facts.key), facts.isolation)
 
     @contextlib.asynccontextmanager
     async def entering(self, resource: str, driver: Driver, patience: float) -> AsyncIterator[None]:

@@ -42,8 +42,8 @@ async def explaining_timeouts(driver: Driver, claim: Claim) -> AsyncIterator[Non
         elapsed = time.monotonic() - started
         if code == _IDLE_TIMED_OUT and elapsed >= claim.idle_max:
             _blame_idling(error, claim)
-        elif code == TIMED_OUT and elapsed >= claim.statement_max:
-            await _explain_timeout(error, driver, claim)
+        elif code in (TIMED_OUT, LOCK_TIMED_OUT):
+            await _explain_timeout(error, driver, claim, elapsed)
         elif lag and lag.has_exceeded_limit() and _is_unexplained_disconnect(error):
             _blame_idling(error, claim, "Do not block the event loop")
         raise
@@ -117,7 +117,7 @@ def is_disconnect(error: Exception) -> bool:
     return sqlstate(error) in (_IDLE_TIMED_OUT, _TERMINATED) or _is_unexplained_disconnect(error)
 
 
-async def _explain_timeout(error: Exception, driver: Driver, claim: Claim) -> None:
+async def _explain_timeout(error: Exception, driver: Driver, claim: Claim, elapsed: float) -> None:
     # The fence's own wait names its cause, and a cancellation is the application's.
     headline = str(error).partition("\n")[0]
     if "the fence of" in headline or "user request" in headline:
@@ -130,10 +130,10 @@ async def _explain_timeout(error: Exception, driver: Driver, claim: Claim) -> No
         blocker = _blocker_of(error, blockers)
 
     if blocker:
-        explain(error, f"a statement outlasted wait_max, and {blocker}")
-    else:
-        cause = "a statement ran or waited for a lock too long"
-        _blame(error, claim, f"{cause}. Shorten it or the transaction that blocks it")
+        explain(error, f"a statement timed out, and {blocker}")
+    elif sqlstate(error) == LOCK_TIMED_OUT and elapsed >= claim.lock_max:
+        remedy = "Shorten the transaction that holds it, set a longer lock_timeout"
+        _blame(error, claim, f"a statement waited too long for a lock. {remedy}")
 
 
 def name_blocker(error: Exception, blockers: list[Blocker]) -> None:

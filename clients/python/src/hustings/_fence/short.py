@@ -19,6 +19,7 @@ class Statements(NamedTuple):
     # Empty for an exclusive block.
     late_locks: str
     select: str
+    # It rewrites only above READ COMMITTED, and finds no row at an unexpected isolation level.
     rewrite: str
     # The rows that `select` and `rewrite` count if the transaction holds the fence.
     rows: int
@@ -68,11 +69,12 @@ def statements_for(
     resource: str,
     table: int,
     key: int,
+    isolation: str,
     token: int,
     group_keys: tuple[int, ...],
     stamp: int | None,
     is_shared: bool,
-    statement_ms: int,
+    lock_ms: int,
     idle_ms: int,
 ) -> Statements:
     names, values = [resource], [*group_keys]
@@ -95,16 +97,20 @@ def statements_for(
             mode="shared" if is_shared else "exclusive",
             lock_suffix="_shared" if is_shared else "",
             row_lock="" if is_shared else "FOR NO KEY UPDATE",
-            statement_ms=statement_ms,
+            lock_ms=lock_ms,
             idle_ms=idle_ms,
         )
+
+    select = fill(sql.TAKE, "SELECT FROM raft_fence_group")
+    update = fill(sql.TAKE, "UPDATE raft_fence_group SET group_key = group_key")
+    rewrite = update if isolation in ("repeatable read", "serializable") else select
 
     return Statements(
         limits=fill(sql.LIMITS),
         ready=fill(sql.READY),
         late_locks=fill(sql.LATE_LOCKS) if is_shared else "",
-        select=fill(sql.TAKE, "SELECT FROM raft_fence_group"),
-        rewrite=fill(sql.TAKE, "UPDATE raft_fence_group SET group_key = group_key"),
+        select=select,
+        rewrite=f"{rewrite} AND current_setting('transaction_isolation') = '{isolation}'",
         rows=len(names),
     )
 

@@ -20,6 +20,7 @@ class Facts(NamedTuple):
     table: int | None
     # The hash from which the advisory locks follow, in decimal.
     key: str | None
+    isolation: str
     database: str
     schema: str
     server_started: float

@@ -5,23 +5,26 @@ DO $$ DECLARE
   stamp bigint := {stamp};
   stamp_row text := 'hustings.bootstrap/' || fenced;
   fences text := coalesce(current_setting('hustings.fences', true), '');
-  lock_timeout text := current_setting('lock_timeout');
+  own_timeout text := nullif(current_setting('hustings.own_timeout', true), '');
+  lock_timeout text := coalesce(nullif(current_setting('lock_timeout'), '0'), '{lock_ms}');
   own_path text := current_setting('search_path');
+  rewrites boolean := {rewrites} AND current_setting('transaction_isolation') IN ('repeatable read', 'serializable');
   key bigint;
   turn bigint;
   wanted bigint;
   shares boolean;
   slice_ms bigint;
   left_ms bigint;
-  formers bigint;
+  formers int[];
+  to_end bigint;
   home text;
 BEGIN
-  IF {is_prepared} AND current_setting('hustings.prepared', true) IS DISTINCT FROM 'on' THEN
+  IF own_timeout IS NULL THEN
     RAISE USING MESSAGE = 'hustings.fence=' || 'no_transaction';
   END IF;
-  PERFORM set_config('statement_timeout', '{statement_ms}', true),
+  PERFORM set_config('statement_timeout', own_timeout, true),
     set_config('idle_in_transaction_session_timeout', '{idle_ms}', true),
-    set_config('lock_timeout', (4 * {statement_ms} + 500)::text, true);
+    set_config('lock_timeout', (4 * {lock_ms} + 500)::text, true);
 
   -- If the caller's path has no fence, use the one that the attempt has entered.
   IF {entered_table} <> 0 THEN
@@ -64,30 +67,45 @@ BEGIN
         -- End the sessions that show a lower token, once their transactions are past the grace period.
         -- After two such periods end them all, or a stream of short ones could hold the lock for ever.
         PERFORM pg_stat_clear_snapshot();
-        SELECT count(CASE WHEN xact_start < clock_timestamp() - interval '{grace_ms}ms'
-          OR statement_timestamp() < clock_timestamp() - 2 * interval '{grace_ms}ms' THEN pg_terminate_backend(pid) ELSE false END)
-        INTO formers FROM pg_stat_activity
-        WHERE datname = current_database() AND xact_start IS NOT NULL AND pid <> pg_backend_pid() AND pid IN (
-          SELECT pid FROM pg_locks, LATERAL (SELECT (classid::bigint << 32 | objid::bigint) # wanted AS held) AS decoded
-          WHERE locktype = 'advisory' AND objsubid = 1 GROUP BY pid
-          HAVING bool_or(held = 0) AND bool_or(held BETWEEN greatest(1, {token} - 274877906944) AND {token} - 1));
-        slice_ms := CASE WHEN formers > 0 OR wanted = key THEN 250 END;
+        formers := ARRAY(SELECT pid FROM pg_stat_activity
+          WHERE datname = current_database() AND pid <> pg_backend_pid() AND pid IN (
+            SELECT pid FROM pg_locks, LATERAL (SELECT (classid::bigint << 32 | objid::bigint) # wanted AS held) AS decoded
+            WHERE locktype = 'advisory' AND objsubid = 1 GROUP BY pid
+            HAVING bool_or(held = 0) AND bool_or(held BETWEEN greatest(1, {token} - 274877906944) AND {token} - 1)));
+        BEGIN
+          SELECT count(CASE WHEN xact_start < clock_timestamp() - interval '{grace_ms}ms'
+            OR statement_timestamp() < clock_timestamp() - 2 * interval '{grace_ms}ms' THEN pg_terminate_backend(pid) ELSE false END)
+          INTO to_end FROM pg_stat_activity WHERE pid = ANY (formers) AND xact_start IS NOT NULL;
+        EXCEPTION WHEN insufficient_privilege THEN
+          -- The session may still end by itself. If not, the error below names the right.
+          to_end := 0;
+        END;
+        slice_ms := CASE WHEN to_end > 0 OR wanted = key THEN 250 END;
       END IF;
 
-      left_ms := 3 * {statement_ms} - {waited_ms} - 1000 * extract(epoch FROM clock_timestamp() - statement_timestamp());
+      left_ms := 3 * {lock_ms} - {waited_ms} - 1000 * extract(epoch FROM clock_timestamp() - statement_timestamp());
       IF left_ms < 1 THEN
         RAISE query_canceled USING MESSAGE = concat('the fence of ', quote_literal(fenced), ' is held by ', coalesce((
+          SELECT concat('session ', pid, ' of a former leader, which this role may not end. ',
+            CASE WHEN rolsuper THEN 'Connect the members as a role that is no superuser'
+              ELSE concat('Run GRANT ', missing, ' TO ', quote_ident(current_user)) END,
+            ', or run SELECT pg_terminate_backend(', pid, ') as ', quote_ident(rolname))
+          FROM pg_stat_activity JOIN pg_roles ON pg_roles.oid = usesysid,
+            (SELECT string_agg(needed, ', ') AS missing FROM unnest(ARRAY['pg_read_all_stats', 'pg_signal_backend']) AS needed
+              WHERE NOT pg_has_role(needed, 'USAGE')) AS rights
+          WHERE pid = ANY (formers) AND NOT pg_has_role(usesysid, 'USAGE') AND (rolsuper OR missing IS NOT NULL) LIMIT 1
+        ), coalesce((
           SELECT concat('session ', pid, ' (' || state || ')', '. If that is stuck, run SELECT pg_terminate_backend(', pid, ')')
           FROM pg_locks JOIN pg_stat_activity USING (pid)
           WHERE locktype = 'advisory' AND objsubid = 1 AND granted AND datname = current_database()
             AND pid <> pg_backend_pid() AND (classid::bigint << 32 | objid::bigint) = wanted
-          ORDER BY xact_start LIMIT 1), 'others'), '. Keep blocks short, make them shared, or raise {wait_max_name}');
+          ORDER BY xact_start LIMIT 1), 'others') || '. Keep blocks short, make them shared, or raise {wait_max_name}'));
       END IF;
 
       BEGIN
         PERFORM set_config('lock_timeout', least(left_ms, slice_ms)::text, true);
         PERFORM CASE WHEN shares THEN pg_advisory_xact_lock_shared(wanted) ELSE pg_advisory_xact_lock(wanted) END;
-        PERFORM set_config('lock_timeout', (4 * {statement_ms} + 500)::text, true);
+        PERFORM set_config('lock_timeout', (4 * {lock_ms} + 500)::text, true);
       EXCEPTION WHEN lock_not_available THEN
       END;
 
@@ -108,9 +126,9 @@ BEGIN
   END IF;
 
   -- Above READ COMMITTED, the snapshot predates the wait. Rewriting a row raises 40001 now, while a
-  -- retry is possible, if another exclusive block has committed meanwhile.
+  -- retry is possible, if another such block has committed meanwhile.
   PERFORM FROM raft_fence_group WHERE resource = fenced AND group_key = ANY (groups);
-  IF cardinality(groups) > 0 AND ({rewrites} OR NOT FOUND) THEN
+  IF cardinality(groups) > 0 AND (rewrites OR NOT FOUND) THEN
     INSERT INTO raft_fence_group AS bound (resource, group_key) VALUES (fenced, groups[1])
     ON CONFLICT (resource) DO UPDATE SET group_key = bound.group_key WHERE bound.group_key = ANY (groups);
     IF NOT FOUND THEN
@@ -132,7 +150,7 @@ BEGIN
 
   -- The row lock fails on a snapshot that misses a newer token.
   PERFORM FROM raft_fence WHERE resource = fenced AND newest = {token} {row_lock};
-  IF NOT FOUND OR ({rewrites} AND cardinality(groups) = 0) THEN
+  IF NOT FOUND OR (rewrites AND cardinality(groups) = 0) THEN
     -- A table that has replaced the one that this attempt entered may lack a newer token.
     IF {needs_row} AND NOT EXISTS (SELECT FROM raft_fence WHERE resource = fenced) THEN
       RAISE USING MESSAGE = 'hustings.fence=' || 'no_tables';

@@ -7,9 +7,13 @@
 //!
 //! It waits for its *turn*, a lock that only writers of its own token hold, so it needs no search
 //! for former leaders. If the turn is free and another session has one of the other locks, it gives
-//! up at once. After a wait for the turn, it waits for those locks too. Its wait ends at the
-//! statement's limit, with an error in the server's log. The long path then waits for the rest of
-//! the time, and names the blocking session.
+//! up at once. After a wait for the turn, it waits for those locks too. Its wait ends at
+//! `lock_timeout` or the session's `statement_timeout`, with an error in the server's log. The long
+//! path then waits for the rest of the time, and names the blocking session.
+//!
+//! Whether Python and Node rewrite the rows depends on the isolation level. A statement for both
+//! cases would cost the server a quarter more. So they expect the level that the long path saw last,
+//! and their statement finds no row at another.
 //!
 //! # Round trips
 //!
@@ -86,7 +90,7 @@ fn ready_statement(
         turn = !key ^ lead.fence().as_i64(),
         mode = if resource.is_shared { "shared" } else { "exclusive" },
         lock_suffix = if resource.is_shared { "_shared" } else { "" },
-        statement_ms = limits.statement_ms,
+        lock_ms = limits.lock_ms,
         idle_ms = limits.idle_ms,
     )
 }
