@@ -3,7 +3,7 @@
 import contextlib
 
 import pytest
-from databases import Store, each_driver, entered, in_loop, leader, result
+from databases import Database, Store, each_driver, entered, in_loop, leader, result
 from support import PATIENCE
 
 from hustings import fence
@@ -96,18 +96,30 @@ async def test_a_pool_is_refused_in_any_wrapper(driver, request):
 
 @each_driver
 async def test_a_connection_behind_a_proxy_is_fenced(store, db):
-    if store.driver == "asyncpg" and not store.library:
-        # asyncpg's `isinstance` looks only at the real type.
-        db.own = Proxy(db.own)
-        with pytest.raises(TypeError, match=r"pass an asyncpg\.Connection"):
-            await db.write(leader(1))
-        return
-
     db.own = Proxy(db.own)
     await db.write(leader(1))
     store.enter(leader(2))
     with pytest.raises(FenceRefused):
         await db.write(leader(1))
+
+    assert store.committed() == [1]
+
+
+@in_loop
+async def test_asyncpgs_connection_without_a_pool_is_fenced_behind_a_proxy(request):
+    import asyncpg
+
+    store = Store("asyncpg", request)
+    async with contextlib.AsyncExitStack() as stack:
+        connection = await asyncpg.connect(store.place)
+        stack.push_async_callback(connection.close)
+        db = Database(Proxy(connection), is_async=True)
+
+        await db.enter(leader(1))
+        await db.write(leader(1))
+        store.enter(leader(2))
+        with pytest.raises(FenceRefused):
+            await db.write(leader(1))
 
     assert store.committed() == [1]
 

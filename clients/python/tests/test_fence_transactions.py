@@ -185,12 +185,12 @@ async def test_a_block_leaves_its_connection_as_it_was(store, db):
     for _ in range(2):
         await db.write(leader(1))
 
-    settings = "'default_transaction_read_only', 'statement_timeout'"
+    settings = "'default_transaction_read_only', 'statement_timeout', 'lock_timeout'"
     async with db.begin():
         await db.run(
             f"INSERT INTO orders SELECT 9 FROM pg_settings WHERE name IN ({settings}) AND setting = reset_val"
         )
-    assert store.committed() == [1, 1, 9, 9]
+    assert store.committed() == [1, 1, 9, 9, 9]
 
 
 def test_a_block_keeps_the_isolation_level_and_the_mode_of_psycopg(request):
@@ -209,6 +209,41 @@ def test_a_block_keeps_the_isolation_level_and_the_mode_of_psycopg(request):
         broken = pytest.raises(HustingsError, match="ended or has failed")
         with broken, fence.transaction(db, "orders", leader(1)):
             db.execute("COMMIT AND CHAIN")
+
+
+@pytest.mark.parametrize("factory", ["scalar_row", "namedtuple_row", "dict_row"])
+@pytest.mark.parametrize("is_pipeline", [False, True])
+def test_the_fence_ignores_the_row_factory_of_psycopg(request, factory, is_pipeline):
+    import psycopg
+
+    store = Store("psycopg", request)
+    row_factory = getattr(psycopg.rows, factory)
+
+    with (
+        psycopg.connect(store.place, row_factory=row_factory) as db,
+        db.pipeline() if is_pipeline else contextlib.nullcontext(),
+    ):
+        fence.enter(db, "orders", leader(1))
+        for scope in (contextlib.nullcontext, db.transaction):
+            for shared in (False, True):
+                with scope(), fence.transaction(db, "orders", leader(1), shared=shared):
+                    db.execute("INSERT INTO orders VALUES (1)")
+        assert db.row_factory is row_factory
+
+    assert store.committed() == [1] * 4
+
+
+def test_the_fence_ignores_the_row_factory_of_sqlite(request):
+    store = Store("sqlite3", request)
+
+    with store.plain() as db:
+        db.row_factory = lambda _, row: {"first": row[0]}
+        fence.enter(db, "orders", leader(1))
+        with fence.transaction(db, "orders", leader(1)):
+            db.execute("INSERT INTO orders VALUES (1)")
+        assert db.execute("SELECT 1").fetchone() == {"first": 1}
+
+    assert store.committed() == [1]
 
 
 @with_drivers(lambda driver: driver.startswith(("psycopg", "session", "connection")))
@@ -284,11 +319,9 @@ async def test_a_serializable_block_sees_the_job_that_it_waited_for(store, _):
     increment = "UPDATE orders SET number = number + 1"
 
     def other_job():
-        with store.plain() as db:
-            db.execute("SET default_transaction_isolation = 'read committed'")
-            with fence.transaction(db, "orders", leader(1), wait_max=PATIENCE):
-                db.execute(increment)
-                wait_for("the block to wait", lambda: store.committed(WAITERS))
+        with store.plain() as db, fence.transaction(db, "orders", leader(1), wait_max=PATIENCE):
+            db.execute(increment)
+            wait_for("the block to wait", lambda: store.committed(WAITERS))
 
     with ThreadPoolExecutor() as threads:
         other = threads.submit(other_job)

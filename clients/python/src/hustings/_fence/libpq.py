@@ -1,6 +1,7 @@
 """Uses a connection of psycopg or psycopg2 directly, also from behind Django or SQLAlchemy."""
 
 import inspect
+import sys
 from typing import Any
 
 from . import sql
@@ -12,11 +13,12 @@ _SETTLED = (_IDLE, 2)
 
 async def execute_joined(db: Any, statements: str) -> int:
     """Returns the rows of the last statement. It begins a transaction if none is open."""
-    cursor = db.cursor()
     if not hasattr(db, "pgconn"):
+        cursor = db.cursor()
         cursor.execute(statements)
         return int(cursor.rowcount)
 
+    cursor = db.cursor(row_factory=sys.modules["psycopg"].rows.tuple_row)
     if db.info.transaction_status == _IDLE:
         statements = f"{db._get_tx_start_command().decode()}; {statements}"
 

@@ -38,7 +38,7 @@ def blocking_driver(db: Any) -> Driver:
 
 
 def async_driver(db: Any) -> Driver:
-    if _is(db, "asyncpg", "Connection"):
+    if _is(db, "asyncpg", "Connection") or _is(db, "asyncpg.pool", "PoolConnectionProxy"):
         return Asyncpg(db)
     if _is(db, "psycopg", "AsyncConnection"):
         return Psycopg(db, "AsyncRawCursor")
@@ -78,4 +78,5 @@ def _is_django(db: object) -> bool:
 
 
 def _is(db: object, module: str, name: str) -> bool:
-    return isinstance(db, getattr(sys.modules.get(module), name, ()))
+    """A tracer's proxy has the `__class__` of its target, which asyncpg's `isinstance` ignores."""
+    return issubclass(db.__class__, getattr(sys.modules.get(module), name, ()))

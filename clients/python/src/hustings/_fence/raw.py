@@ -1,6 +1,7 @@
 """The drivers for plain connections of sqlite3, psycopg and asyncpg."""
 
 import contextlib
+import functools
 import sys
 from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import AbstractAsyncContextManager
@@ -38,7 +39,9 @@ class Sqlite(Driver):
         return int(self.db.execute(statement, named).rowcount)
 
     async def fetch(self, statement: str) -> str | None:
-        return first_text(self.db.execute(statement).fetchone())
+        cursor = self.db.cursor()
+        cursor.row_factory = None
+        return first_text(cursor.execute(statement).fetchone())
 
     @contextlib.asynccontextmanager
     async def transaction(self) -> AsyncIterator[None]:
@@ -233,11 +236,12 @@ class Psycopg(_Postgres):
         self, statement: str, parameters: tuple[object, ...], earlier: Sequence[str] = ()
     ) -> Any:
         psycopg = sys.modules["psycopg"]
-        cursor = self._cursor(self.db, row_factory=psycopg.rows.tuple_row)
+        new_cursor = functools.partial(self._cursor, self.db, row_factory=psycopg.rows.tuple_row)
+        cursor = new_cursor()
         try:
             # Preparing takes a round trip, and the text changes with each token and resource.
             for other in earlier:
-                await result_of(self._cursor(self.db).execute(other, prepare=False))
+                await result_of(new_cursor().execute(other, prepare=False))
             await result_of(cursor.execute(statement, parameters, prepare=False))
         except BaseException:
             # An error may arrive while a pipeline still sends. It aborts the later statements.
