@@ -117,15 +117,18 @@ class Bench:
 
     def _totals(self, pids: list[int]) -> tuple[float, int, float, int]:
         writes = self._writes()
-        # This is Linux's id of another process's CPU clock.
-        cpu = sum(time.clock_gettime(~pid << 3 | 2) for pid in pids)
-        return time.monotonic(), writes, cpu, self._proxy.round_trips
+        return time.monotonic(), writes, cpu_seconds(pids), self._proxy.round_trips
 
     def _writes(self) -> int:
         return self._column("SELECT count(*) FROM writes")[0]
 
     def _column(self, query: str) -> list[int]:
         return [value for (value,) in self._admin.execute(query)]
+
+
+def cpu_seconds(pids: list[int]) -> float:
+    # This is Linux's id of another process's CPU clock.
+    return sum(time.clock_gettime(~pid << 3 | 2) for pid in pids)
 
 
 def build_rust_writer() -> None:
