@@ -1,17 +1,32 @@
 """The release's Rust examples run on this library, with the commands of their headers."""
 
 import contextlib
+import json
 import os
 import re
 import signal
 import socket
 import subprocess
 from pathlib import Path
+from urllib.request import Request
 
+import psycopg
 import pytest
 import rust_examples
 from accepted import Check, accepted, upgrade_command, upgrade_files
-from processes import fetch, poll, reserved_port, signal_all, start_logged, stop_process
+from processes import (
+    fetch,
+    init_postgres,
+    open_url,
+    poll,
+    postgres_folder,
+    postgres_programs,
+    reserved_port,
+    running_postgres,
+    signal_all,
+    start_logged,
+    stop_process,
+)
 
 TREE = Path(os.environ["RELEASED_TREE"]).resolve()
 TIMEOUT = 120
@@ -35,6 +50,7 @@ COMMANDS = {name: name for name in FINISHING} | {
     "delegation": "delegation --tasks 150 --kills 2",
     "saga": "saga --tasks 150 --kills 2",
     "service": "HUSTINGS_SINGLE=true HUSTINGS_DATA=data/single service",
+    "shards": "HUSTINGS_SINGLE=true HUSTINGS_DATA=data/shards shards",
 }
 
 # The command of replica $N, and what the leader prints.
@@ -44,7 +60,8 @@ REPLICATED = {
     "axum_transport": ("SECRET=change-me axum_transport $N", "working"),
     "node": ("node --id n$N --listen $MEMBER $PEER_FLAGS --data n$N", "leading alone"),
 }
-TICKETS = "HUSTINGS_ID=n$N HUSTINGS_DATA=data/n$N HUSTINGS_PEERS=$PEERS LISTEN=$HTTP tickets"
+# The settings of replica $N of a web service.
+WEB = "HUSTINGS_ID=n$N HUSTINGS_DATA=data/n$N HUSTINGS_PEERS=$PEERS LISTEN=$HTTP"
 # Some examples have their ports in their source.
 FIXED_PORTS = [base + n for base in (7320, 7330, 7340, 7350) for n in range(3)]
 
@@ -117,6 +134,15 @@ def require_free(port):
             pytest.fail(f"the examples need port {port}: stop the process that has it")
 
 
+def ask(address):
+    """Returns the assistant's answer in a chat that is named like the replica, or nothing."""
+    question = json.dumps({"chat": address, "text": "Why?", "words": 2}).encode()
+    request = Request(f"http://{address}/answers", question, {"Content-Type": "application/json"})
+    with contextlib.suppress(OSError), open_url(request, timeout=TIMEOUT) as response:
+        return response.read()
+    return b""
+
+
 def stop(*processes):
     for process in processes:
         assert stop_process(process, signal.SIGTERM, TIMEOUT) == 0
@@ -149,8 +175,21 @@ def host(tmp_path, programs):
         print(log.name, log.read_text()[-3000:], sep="\n")
 
 
+@pytest.fixture
+def database():
+    """Yields the address of a PostgreSQL database with the assistant's tables."""
+    programs = postgres_programs()
+    with postgres_folder() as folder:
+        init_postgres(programs, folder, "postgres")
+        with running_postgres(programs, folder, "postgres", TIMEOUT):
+            address = f"host={folder} user=postgres"
+            with psycopg.connect(address) as db:
+                db.execute((TREE / "examples/http/schema.sql").read_text())
+            yield address
+
+
 def test_every_example_compiles_and_has_a_test(programs):
-    assert set(programs) == {*COMMANDS, *REPLICATED, "http", "tickets"}
+    assert set(programs) == {*COMMANDS, *REPLICATED, "assistant", "tickets"}
 
 
 def test_the_rust_in_the_manual_compiles_and_runs(programs):
@@ -183,17 +222,28 @@ def test_service_works_alone(host):
     stop(service)
 
 
-def test_http_streams_an_answer_through_each_replica(host):
-    replicas = host.start_replicas("http $N")
-    for n in range(3):
-        url = f"http://127.0.0.1:733{n}/answer/2"
-        poll(lambda url=url: b"done" in (fetch(url, TIMEOUT) or b""), "for an answer", TIMEOUT)
+def test_shards_serves_each_shard(host):
+    shards = host.start_alone("shards")
+    for shard in range(8):
+        host.wait_for(f"modulo 8 is {shard}", ["shards"])
+    stop(shards)
+
+
+def test_assistant_streams_and_stores_an_answer_through_each_replica(host, database):
+    settings = f"DATABASE_URL='{database}' HUSTINGS_ADVERTISE=http://$HTTP {WEB}"
+    replicas = host.start_replicas(f"HUSTINGS_CLUSTER=assistant {settings} assistant")
+    for address in host.http:
+        poll(lambda it=address: b"done" in ask(it), "for an answer", TIMEOUT)
     stop(*replicas)
+
+    with psycopg.connect(database) as db:
+        chats = db.execute("SELECT chat FROM messages GROUP BY chat HAVING count(*) >= 2")
+        assert {chat for (chat,) in chats} == set(host.http)
 
 
 def test_tickets_answers_a_ticket(host):
     (host.folder / "data/tickets").mkdir(parents=True)
-    replicas = host.start_replicas(f"HUSTINGS_CLUSTER=tickets {TICKETS}")
+    replicas = host.start_replicas(f"HUSTINGS_CLUSTER=tickets {WEB} tickets")
     first, second, _ = (f"http://{address}/tickets/t1" for address in host.http)
 
     poll(lambda: fetch(first, TIMEOUT, "POST") is not None, "for the ticket", TIMEOUT)

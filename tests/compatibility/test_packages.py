@@ -34,16 +34,10 @@ def test_these_packages_work_on_the_released_member(tmp_path):
 def copy_suite(folder, packages):
     """Returns a copy of the released suite, beside the packages of that tree."""
     suite = shutil.copytree(RELEASED_TREE / "clients/conformance", folder / "clients/conformance")
-    for name in ("tests", "docs"):
+    for name in ("docs", "examples", "tests"):
         (folder / name).symlink_to(RELEASED_TREE / name)
-    (folder / "clients/python").symlink_to(packages / "clients/python")
-
-    # The suite takes a recipe from Node's README, which is part of the released manual.
-    node = folder / "clients/node"
-    node.mkdir()
-    for entry in (packages / "clients/node").iterdir():
-        tree = RELEASED_TREE if entry.name == "README.md" else packages
-        (node / entry.name).symlink_to(tree / "clients/node" / entry.name)
+    for name in ("clients/node", "clients/python"):
+        (folder / name).symlink_to(packages / name)
     return suite
 
 

@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 # The harness's own programs print this to show that they work.
 TICK = "tick"
 # The manuals' programs print these for as long as they run, with the token and the time.
-PERIODIC = re.compile(r"work(s|ing) with fenc|relaying the waiting messages")
+PERIODIC = re.compile(r"work(s|ing) with fenc|relaying the waiting messages|of the run due at")
 
 LOST_WRITE = "lost write"
 EXTRA_WRITE = "extra write"

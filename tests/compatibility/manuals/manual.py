@@ -9,7 +9,7 @@ PAGES = ("README.md", "clients/*/README.md", "docs/**/*.md")
 CODE_BLOCK = re.compile(r"^ *```(\w*)[^\n]*\n(.*?)^ *```", re.DOTALL | re.MULTILINE)
 CLIENT_LANGUAGES = ("python", "py", "js", "javascript", "ts", "typescript")
 # A command ends with its line, or with the loop or function around it.
-COMMAND = re.compile(r"hustings run .*?(?=; done|; \}|$)", re.MULTILINE)
+COMMAND = re.compile(r"hustings run .*?(?=; done$|; \}$|$)", re.MULTILINE)
 ASSIGNMENT = re.compile(r"^\w+='.*'$", re.MULTILINE)
 
 
@@ -50,7 +50,7 @@ class Manual:
 
     def command(self, excerpt: Excerpt) -> str:
         """Returns the block's variables, and then its `hustings run`, as lines of shell."""
-        text = self.find(excerpt).text
+        text = self.find(excerpt).text.replace("\\\n", "")
         return "\n".join([*ASSIGNMENT.findall(text), COMMAND.findall(text)[0]])
 
     def blocks_besides(self, excerpts: Iterable[Excerpt]) -> list[Block]:

@@ -80,6 +80,22 @@ COMMANDS = [
         uses_package=False,
     ),
     Scenario(
+        "configured-command",
+        situations.whole_life,
+        Excerpt("-- ./worker", "run.md"),
+        files={"member.toml": "stubs/member.toml", "worker": "stubs/worker.sh"},
+        expected=TOKEN,
+        uses_package=False,
+    ),
+    Scenario(
+        "watched-loop",
+        situations.whole_life,
+        Excerpt("./step.sh", "work.md"),
+        files={"member.toml": "stubs/member.toml", "step.sh": "stubs/step.sh"},
+        expected=TOKEN,
+        uses_package=False,
+    ),
+    Scenario(
         "command-idle",
         situations.idle,
         WORKER_COMMAND,
@@ -161,6 +177,13 @@ PYTHON = [
         f"{STANDBY} python serve.py more_jobs",
         files={**SERVE, "jobs.py": JOBS, "more_jobs.py": Excerpt("# more_jobs.py")},
         expected=(*TOKEN, "relaying"),
+    ),
+    Scenario(
+        "nightly-job",
+        situations.writing,
+        f"{STANDBY} python serve.py nightly report",
+        files={**SERVE, "nightly.py": Excerpt("of the run due at", "docs/jobs.md")},
+        expected=("attempt N of the run due at",),
     ),
     Scenario(
         "blocking",
@@ -245,7 +268,7 @@ PYTHON = [
         f"{LONG_DRAIN} python serve.py child_job export",
         files={
             **SERVE,
-            "children.py": Excerpt("# children.py"),
+            "children.py": Example("children/children.py"),
             "child_job.py": "stubs/child_job.py",
         },
         expected=("exported", "ended"),
@@ -310,10 +333,26 @@ NODE = [
         rows=ORDERS,
     ),
     Scenario(
+        "node-orm-pool",
+        situations.writing,
+        f"{STANDBY} node serve.mjs ormPool manual.ts",
+        files={**SERVE_NODE, "manual.ts": Excerpt("// orm-pool.ts")},
+        expected=("row 1",),
+        rows=ORDERS,
+    ),
+    Scenario(
+        "node-typeorm",
+        situations.writing,
+        f"{STANDBY} node serve.mjs typeorm manual.ts",
+        files={**SERVE_NODE, "manual.ts": Excerpt("// orm-typeorm.ts")},
+        expected=("row 1",),
+        rows=ORDERS,
+    ),
+    Scenario(
         "node-children",
         situations.slow_to_stop,
         f"{LONG_DRAIN} node serve.mjs child",
-        files={**SERVE_NODE, "manual.mjs": Excerpt("// children.mjs")},
+        files={**SERVE_NODE, "manual.mjs": Example("children/children.mjs")},
         expected=("exported", "ended"),
     ),
     Scenario(
@@ -378,9 +417,12 @@ SCENARIOS = [*PYTHON, *NODE, *COMMANDS, *DESCRIBED, *EXAMPLES]
 # The blocks that are not run, with the reason.
 NOT_RUN = {
     Excerpt("start $old hustings run"): "It repeats the command of `shell-loop`.",
-    Excerpt("[settings]", "python.md"): "It has placeholders, which `sidecar` fills in.",
+    Excerpt("[settings]", "run.md"): "It has placeholders, which `sidecar` fills in.",
     Excerpt("--fence-floor", "recovery.md"): "It is a step of a recovery, and has no program.",
     Excerpt("# spans.py"): "It sets up OpenTelemetry, and calls nothing of hustings.",
     Excerpt("# env.py, of Alembic"): "It configures Alembic, and calls nothing of hustings.",
+    Excerpt("// orm-kysely.ts"): "It gives Kysely the pool of `node-orm-pool`.",
+    Excerpt("// orm-prisma7.ts"): "It gives Prisma 7 the pool of `node-orm-pool`.",
+    Excerpt("// orm-prisma8.ts"): "It gives Prisma 8 the pool of `node-orm-pool`.",
     Excerpt("// drizzle.config.js"): "It configures Drizzle, and calls nothing of hustings.",
 }

@@ -1,4 +1,4 @@
-"""Runs a slow command with the manual's children.py."""
+"""Runs a slow command with the example children.py."""
 
 from typing import Any
 

@@ -1,10 +1,13 @@
-// Calls the functions of manual.mjs once, in a scheduled job. The argument says which they are.
+// Calls the functions of a module from the manual once, in a scheduled job.
+// Usage: serve.mjs CALL [MODULE]
 import console from "node:console";
 import process from "node:process";
 import { Job, whileLeader } from "hustings";
+import { enter, transaction } from "hustings/fence";
 import pg from "pg";
-import * as manual from "./manual.mjs";
 
+const [call, file = "manual.mjs"] = process.argv.slice(2);
+const manual = await import(`./${file}`);
 const pool = new pg.Pool();
 
 const calls = {
@@ -18,8 +21,29 @@ const calls = {
     await manual.withKnex(pool, lead, knex({ client: "pg" }));
   },
 
+  async ormPool(lead) {
+    const { drizzle } = await import("drizzle-orm/node-postgres");
+    await enter(pool, "orders", lead);
+    await transaction(pool, "orders", lead, (client) =>
+      drizzle(manual.poolOf(client)).transaction((db) => db.execute("INSERT INTO orders VALUES (1)")),
+    );
+  },
+
+  typeorm: (lead) => manual.order({ driver: { master: pool }, transaction: typeormTransaction }, lead),
+
   child: (lead) => manual.runChild(lead, "sh", "-c", "sleep 15; echo exported"),
 };
+
+/** Stands in for `DataSource.transaction`, because only `.ci/fence orms` installs TypeORM. */
+async function typeormTransaction(block) {
+  const client = await pool.connect();
+  const save = (_, { number }) => client.query("INSERT INTO orders VALUES ($1)", [number]);
+
+  await client.query("START TRANSACTION");
+  await block({ queryRunner: { connect: async () => client }, save });
+  await client.query("COMMIT");
+  client.release();
+}
 
 let hasEnded = false;
 
@@ -27,7 +51,7 @@ async function once(lead) {
   console.log("tick");
   if (hasEnded) return;
 
-  await calls[process.argv[2]](lead);
+  await calls[call](lead);
   hasEnded = true;
   console.log("ended");
 }
