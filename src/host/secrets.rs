@@ -25,6 +25,7 @@
 //! except that `advertise` may hold a certificate.
 
 mod escapes;
+mod long_text;
 mod values;
 mod variables;
 
@@ -35,10 +36,11 @@ use std::sync::Arc;
 use crate::host::sync::Mutex;
 use crate::raft::types::passwords::{mask_patterns, mask_patterns_except_paths};
 use crate::raft::types::pem::MASK;
+use long_text::mask_ends;
 use values::{Extent, Values};
 
 /// Replaces the secrets of the environment, and all that looks like a secret, with `***`. Call it
-/// before the text is shortened.
+/// before the text is shortened. A text of more than 64 KiB loses its middle.
 #[must_use]
 pub fn without_passwords(text: &str) -> String {
     Secrets::default().mask(text)
@@ -94,16 +96,16 @@ impl Secrets {
         self.quotes.push((quote, masked));
     }
 
-    /// Replaces each secret with `***`, in time linear in the length of the text.
+    /// Replaces each secret with `***`. A text of more than 64 KiB loses its middle.
     #[must_use]
     pub fn mask(&self, text: &str) -> String {
-        self.mask_with(text, mask_patterns)
+        mask_ends(text, |text| self.mask_with(text, mask_patterns))
     }
 
     /// Like [`mask`](Self::mask), but keeps the path of an HTTP URL, unless it is a known secret.
     #[must_use]
     pub fn mask_except_paths(&self, text: &str) -> String {
-        self.mask_with(text, mask_patterns_except_paths)
+        mask_ends(text, |text| self.mask_with(text, mask_patterns_except_paths))
     }
 
     fn mask_with(&self, text: &str, patterns: fn(&str) -> String) -> String {

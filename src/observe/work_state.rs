@@ -11,9 +11,6 @@ use crate::observe::reports::Failure;
 use crate::raft::codes::codes;
 use crate::raft::message::STATUS_LEN_MAX;
 
-/// The longest error text in a log line. An error may quote a response of any size.
-const LOGGED_LEN_MAX: usize = 64 * 1024;
-
 /// The state of a member's work in one group.
 ///
 /// ```text
@@ -109,8 +106,8 @@ impl WorkFailure {
 
     /// Records a message, in full for the log. For an `Error`, use `with_causes`.
     pub(crate) fn of_error(error: impl fmt::Display) -> WorkFailure {
-        let text = without_passwords(error_text::without_repeated_root(&error.to_string()));
-        WorkFailure::Error(error_text::without_middle(&text, LOGGED_LEN_MAX).into())
+        let text = without_passwords(&error.to_string());
+        WorkFailure::Error(error_text::without_repeated_root(&text).into())
     }
 
     /// Masks a text that did not come through `of_error`, such as one of `hustings run`.

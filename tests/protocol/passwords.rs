@@ -14,6 +14,7 @@ struct Cases {
     masked: Vec<(String, String)>,
     kept: Vec<String>,
     repeated: Vec<String>,
+    cut: Cut,
     environments: BTreeMap<String, Environment>,
 }
 
@@ -24,6 +25,13 @@ struct Environment {
     kept: Vec<String>,
     #[serde(default)]
     repeated: Vec<String>,
+}
+
+/// Each text is a label, a piece of `Q` and `7` that the secret repeats, its count, and the rest.
+#[derive(serde::Deserialize)]
+struct Cut {
+    variable: String,
+    texts: Vec<(String, String, usize, String)>,
 }
 
 fn cases() -> Cases {
@@ -41,11 +49,13 @@ fn check(masked: &[(String, String)], kept: &[String]) {
     }
 }
 
-/// The inputs are so long that a quadratic algorithm would make the test hang.
+/// The text just fits, or loses its middle. Both ends stay readable.
 fn check_long(repeated: &[String]) {
-    for piece in repeated {
-        let text = format!("{}\na://b:secret@c", piece.repeat(50_000));
-        assert!(without_passwords(&text).ends_with("\na://b:***@c"), "{piece}");
+    for (piece, len) in repeated.iter().flat_map(|piece| [(piece, 65_000), (piece, 20_000_000)]) {
+        let text = format!("failed: {}.\na://b:secret@c", piece.repeat(len / piece.len()));
+        let masked = without_passwords(&text);
+        assert!(masked.starts_with("failed: ") && masked.ends_with("\na://b:***@c"), "{piece}");
+        assert!(len == 65_000 || masked.len() < 65_000, "{piece}");
     }
 }
 
@@ -62,8 +72,36 @@ fn passwords_are_masked_and_similar_text_is_kept() {
 }
 
 #[test]
-fn long_words_take_linear_time() {
+fn only_the_ends_of_a_long_text_are_masked_and_kept() {
     check_long(&cases().repeated);
+
+    let fitting = "ä ".repeat(64 * 1024 / 3);
+    assert_eq!(without_passwords(&fitting), fitting);
+}
+
+#[test]
+fn no_part_of_a_secret_is_left_at_a_cut() {
+    let Cut { variable, texts } = cases().cut;
+    if !process::is_child() {
+        return assert_passes(process::child().env("API_KEY", variable));
+    }
+
+    let filler = "ä, ".repeat(20_000);
+    for (label, piece, count, after) in texts {
+        let secret = format!("{label}{}{after}", piece.repeat(count));
+        for kept in [label.len() + 3, secret.len() / 2, secret.len() - after.len() - 3] {
+            let [before, behind] = [kept, secret.len() - kept].map(|len| padding(8192, len));
+            for text in [format!("{before}{secret} {filler}"), format!("{filler}{secret}{behind}")]
+            {
+                let masked = without_passwords(&text);
+                assert!(!masked.contains(['Q', '7']), "{label}{piece}, cut at {kept}");
+            }
+        }
+    }
+}
+
+fn padding(total: usize, used: usize) -> String {
+    " ".repeat(total.saturating_sub(used))
 }
 
 #[test]

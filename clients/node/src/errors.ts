@@ -101,11 +101,17 @@ function hasValues(error: unknown): boolean {
 function messageOf(error: Error): string {
   // Code can set a message to anything.
   const original: unknown = error.message;
-  const message = withoutPasswords(String(original)).replace(/(Failed query: .*?)\nparams: .*/s, "$1");
-  if (!sqlstateOf(error).startsWith("22")) return message;
+  const message = withoutParameters(String(original));
 
   // Knex puts the statement first, which quotes names.
-  return message.replace(/(: |value )".*"/s, '$1"…"');
+  const isInvalidValue = sqlstateOf(error).startsWith("22");
+  return withoutPasswords(isInvalidValue ? message.replace(/(: |value )".*"/s, '$1"…"') : message);
+}
+
+function withoutParameters(message: string): string {
+  const query = message.indexOf("Failed query: ");
+  const parameters = query < 0 ? -1 : message.indexOf("\nparams: ", query);
+  return parameters < 0 ? message : message.slice(0, parameters);
 }
 
 function sqlstateOf(error: Error): string {
@@ -116,9 +122,21 @@ function headline(error: unknown): string {
   if (error instanceof Error) return `${error.name}: ${messageWithReason(error)}`;
 
   // Some HTTP clients reject with a plain object, whose nested ones hold the headers.
-  const shown = withoutPasswords(inspect(error, { depth: 0 }));
+  const shown = withoutPasswords(inspect(withMaskedStrings(error), { depth: 0, maxStringLength: Infinity }));
   const reason = reasonOf(error);
   return reason === "" ? shown : `${reason} ${shown}`;
+}
+
+/** `inspect` is slow on a long string, and its own cut may fall within a secret. So the masker cuts first. */
+function withMaskedStrings(thrown: unknown): unknown {
+  if (typeof thrown === "string") return withoutPasswords(thrown);
+  if (!thrown || Object.getPrototypeOf(thrown) !== Object.prototype) return thrown;
+
+  const properties = Object.getOwnPropertyDescriptors(thrown);
+  for (const property of Object.values<PropertyDescriptor>(properties)) {
+    if (typeof property.value === "string") property.value = withoutPasswords(property.value);
+  }
+  return Object.defineProperties({}, properties);
 }
 
 function messageWithReason(error: Error): string {

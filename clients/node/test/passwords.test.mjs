@@ -27,7 +27,7 @@ function setVariables(t, variables) {
 }
 
 for (const [name, cases] of Object.entries({ patterns: CASES, ...CASES.environments })) {
-  test(`secrets are masked in linear time, and similar text is kept: ${name}`, (t) => {
+  test(`secrets are masked, and similar text is kept: ${name}`, (t) => {
     setVariables(t, cases.variables);
 
     for (const [text, expected] of cases.masked) {
@@ -36,10 +36,36 @@ for (const [name, cases] of Object.entries({ patterns: CASES, ...CASES.environme
     }
     for (const text of cases.kept) assert.equal(withoutPasswords(text), text);
     for (const piece of cases.repeated ?? []) {
-      assert.ok(withoutPasswords(`${piece.repeat(20_000)}\na://b:secret@c`).endsWith("\na://b:***@c"));
+      // The text just fits, or loses its middle.
+      for (const length of [65_000, 20_000_000]) {
+        const masked = withoutPasswords(`failed: ${piece.repeat(length / piece.length)}.\na://b:secret@c`);
+        assert.ok(masked.startsWith("failed: ") && masked.endsWith("\na://b:***@c"), piece);
+        assert.ok(length === 65_000 || masked.length < 65_000, piece);
+      }
     }
   });
 }
+
+test("no part of a secret is left at a cut", (t) => {
+  setVariables(t, { API_KEY: CASES.cut.variable });
+  const filler = "ä, ".repeat(25_000);
+
+  for (const [label, piece, count, after] of CASES.cut.texts) {
+    const secret = label + piece.repeat(count) + after;
+    for (const kept of [label.length + 3, secret.length >> 1, secret.length - after.length - 3]) {
+      const [before, behind] = [kept, secret.length - kept].map((used) => " ".repeat(Math.max(8192 - used, 0)));
+      for (const text of [`${before}${secret} ${filler}`, filler + secret + behind]) {
+        assert.ok(!/[Q7]/.test(withoutPasswords(text)), `${label}${piece}, cut at ${kept}`);
+      }
+    }
+  }
+});
+
+test("a cut leaves no half of a character", () => {
+  assert.ok(withoutPasswords(`a${"😀".repeat(40_000)}`).isWellFormed());
+});
+
+const BODY = "a response of many words, ".repeat(200_000);
 
 const ERRORS = {
   message: new Error(`no route to ${DATABASE}`),
@@ -50,6 +76,12 @@ const ERRORS = {
   string: DATABASE,
   variable: new Error(`Command failed: mysqldump -p${PASSWORD}`),
   object: { argument: PASSWORD },
+  "long message": new Error(`${BODY}${DATABASE} ${BODY}`),
+  "long string, which `inspect` would cut in the password": { body: `${"x".repeat(9980)} ${DATABASE}` },
+  "long body": { body: "a line\n".repeat(3_000_000) + DATABASE },
+  "long query": new Error(`Failed query: ${BODY}\nparams: ${BODY} Zq7X`),
+  "long invalid value": Object.assign(new Error(`bad value "Zq7X ${BODY}" ${BODY}`), { severity: "ERROR", code: "22P02" }),
+  "many queries": new Error("Failed query: ".repeat(500_000)),
 };
 
 for (const [name, error] of Object.entries(ERRORS)) {
@@ -64,7 +96,9 @@ for (const [name, error] of Object.entries(ERRORS)) {
     t.after(() => Promise.all([closing.abort(), result, member.close(), exporter.reset()]));
 
     await member.grant();
+    const begin = process.threadCpuUsage();
     await member.advance(60_000);
+    assert.ok(process.threadCpuUsage(begin).user < 2_000_000);
 
     const spans = exporter.getFinishedSpans().map(({ status, events }) => ({ status, events }));
     assert.ok(spans.length > 0);

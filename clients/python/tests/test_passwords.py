@@ -3,6 +3,7 @@
 import json
 import subprocess
 import sys
+import time
 from pathlib import Path
 
 import pytest
@@ -16,7 +17,7 @@ URL = "postgresql://app:hunter2@db/planner"
 
 
 @pytest.mark.parametrize("name", [None, *CASES["environments"]])
-def test_secrets_are_masked_in_linear_time_and_similar_text_is_kept(name, monkeypatch) -> None:
+def test_secrets_are_masked_and_similar_text_is_kept(name, monkeypatch) -> None:
     cases = CASES["environments"].get(name, CASES)
     for variable, value in cases.get("variables", {}).items():
         monkeypatch.setenv(variable, value)
@@ -26,7 +27,47 @@ def test_secrets_are_masked_in_linear_time_and_similar_text_is_kept(name, monkey
     for text in cases["kept"]:
         assert without_passwords(text) == text
     for piece in cases.get("repeated", []):
-        assert without_passwords(piece * 20_000 + "\na://b:secret@c").endswith("\na://b:***@c")
+        # The text just fits, or loses its middle.
+        for length in (65_000, 20_000_000):
+            masked = without_passwords(f"failed: {piece * (length // len(piece))}.\na://b:secret@c")
+            assert masked.startswith("failed: ") and masked.endswith("\na://b:***@c")
+        assert len(masked) < 65_000
+
+
+@pytest.mark.parametrize("label, piece, count, after", CASES["cut"]["texts"])
+def test_no_part_of_a_secret_is_left_at_a_cut(label, piece, count, after, monkeypatch) -> None:
+    monkeypatch.setenv("API_KEY", CASES["cut"]["variable"])
+    filler = "ä, " * 25_000
+    secret = label + piece * count + after
+
+    for kept in (len(label) + 3, len(secret) // 2, len(secret) - len(after) - 3):
+        before, behind = " " * (8192 - kept), " " * (8192 - len(secret) + kept)
+        for text in (f"{before}{secret} {filler}", filler + secret + behind):
+            assert not {"Q", "7"} & set(without_passwords(text))
+
+
+BODY = "a response of many words, " * 200
+
+
+@pytest.mark.parametrize("count, repeats", [(1, 2000), (2000, 1)], ids=["one", "group"])
+def test_an_error_of_megabytes_is_reported_at_once(count, repeats, caplog, monkeypatch) -> None:
+    monkeypatch.setenv("API_KEY", "Zq7Xw2Lp9Rt4Vb6N")
+    half = BODY * (repeats // 2)
+    errors = [ValueError(f"refused: {half} {URL} {half}")]
+    errors += [ValueError(BODY) for _ in range(count - 1)]
+
+    def work(lead) -> None:
+        raise ExceptionGroup("requests", errors)
+
+    with FakeMember() as member, hustings.blocking.start([hustings.Job("a", work, "1m")]):
+        member.grant()
+        begin = time.process_time()
+        member.advance(60)
+        assert time.process_time() - begin < 2
+        assert member.failures[0].startswith("a: ValueError: refused: ")
+
+    assert "ValueError: refused: " in caplog.text and "app:h" not in caplog.text
+    assert not any(record.exc_info for record in caplog.records)
 
 
 @pytest.mark.skipif(sys.platform == "win32", reason="its variables are UTF-16")

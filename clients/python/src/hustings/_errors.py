@@ -77,7 +77,7 @@ def _mask_traceback(record: logging.LogRecord) -> bool:
     """Masks the passwords in a record's traceback.
 
     Handlers may format the exception by themselves, so a record loses one whose message has a
-    password. Any other stays, because error trackers read it.
+    password, or is too long to be checked. Any other stays, because error trackers read it.
     """
     if not record.exc_info or (error := record.exc_info[1]) is None:
         return True
@@ -97,16 +97,16 @@ def _mask_traceback(record: logging.LogRecord) -> bool:
 
 def _has_password(error: traceback.TracebackException) -> bool:
     """Checks the messages and notes of an error, its causes and its group, but no source line."""
+    lines: list[str] = []
     waiting = [error]
     while waiting:
         error = waiting.pop()
-        text = "".join(error.format_exception_only())
-        if without_passwords(text) != text:
-            return True
-
+        lines += error.format_exception_only()
         others = [error.__cause__, error.__context__, *(getattr(error, "exceptions", None) or [])]
         waiting += [other for other in others if other is not None]
-    return False
+
+    text = "".join(lines)
+    return without_passwords(text) != text
 
 
 log.addFilter(_mask_traceback)

@@ -3,13 +3,18 @@
 import functools
 import os
 
+from .long_text import mask_ends
 from .patterns import mask_patterns
 from .values import Values
 from .variables import secret_words, secrets
 
 
 def without_passwords(text: str) -> str:
-    """Replaces each secret with `***`, in linear time. Call it before the text is shortened."""
+    """Replaces each secret with `***`, and cuts a long text. Call it before any other cut."""
+    return mask_ends(text, _mask)
+
+
+def _mask(text: str) -> str:
     # A program may load a `.env` file late, and another thread may delete a variable right now.
     values = _values_of(tuple((name, os.environ.get(name, "")) for name in list(os.environ)))
 
