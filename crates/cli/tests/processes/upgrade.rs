@@ -49,7 +49,7 @@ fn lead_in_turn(cluster: &NodeCluster, tools: &[PathBuf; 2], mut fence: u64) -> 
     for (id, tool) in successors.zip(tools.iter().cycle()).take(2 * MEMBERS.len()) {
         let address = cluster.address(id);
         wait_for("every member to be ready", || {
-            // `status` exits with 1 while the members' releases differ.
+            // `status` may exit with 1 until then.
             let (Ok(status) | Err(status)) = run(tool, &["status", address, "--json"]);
             (status.matches(r#""ready":true"#).count() == MEMBERS.len()).then_some(())
         });

@@ -1,4 +1,4 @@
 #!/bin/sh
 # One step of the work.
-echo "working with fencing token $HUSTINGS_FENCE"
+echo "$HUSTINGS_NODE works with fencing token $HUSTINGS_FENCE"
 sleep 1

@@ -1,3 +1,3 @@
 #!/bin/sh
 # Works until it is stopped.
-while echo "working with fencing token $HUSTINGS_FENCE"; do sleep 1; done
+while echo "$HUSTINGS_NODE works with fencing token $HUSTINGS_FENCE"; do sleep 1; done
