@@ -19,6 +19,8 @@ pub use crate::member::driver::StopReason;
 pub use crate::member::work::news::{ApplicationEvent, WorkEnd, WorkEvent};
 pub use crate::member::work::running::Overrun;
 pub use crate::member::work::session::{own_time::OWN_TIME_DEFAULT, stuck::CANCEL_LIMIT};
+#[cfg(any(feature = "tls", feature = "otlp-tls"))]
+pub use crate::net::transport::crypto::ring_provider::ring_provider;
 pub use crate::observe::gauges::Gauges;
 pub use crate::observe::observer::announcements::InternalNotice;
 pub use crate::observe::observer::command::{UserCommand, UserCommandKind};

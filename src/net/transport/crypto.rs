@@ -7,6 +7,8 @@ use tokio_rustls::rustls::crypto::CryptoProvider;
 
 pub(crate) mod pem;
 pub(crate) mod rejection;
+#[cfg(any(feature = "tls", feature = "otlp-tls"))]
+pub(crate) mod ring_provider;
 
 /// The error text for when [`provider`] has none.
 pub(crate) const NO_PROVIDER: &str = "no rustls crypto provider is installed: call \
@@ -18,8 +20,7 @@ pub(crate) const NO_PROVIDER: &str = "no rustls crypto provider is installed: ca
 /// Never installs one, nor lets rustls choose: rustls panics unless exactly one is compiled in.
 pub(crate) fn provider() -> Option<Arc<CryptoProvider>> {
     #[cfg(any(feature = "tls", feature = "otlp-tls"))]
-    #[allow(deprecated, reason = "rustls 0.23.48 deprecates ring, which these features promise")]
-    let ring = || Some(Arc::new(tokio_rustls::rustls::crypto::ring::default_provider()));
+    let ring = || Some(Arc::new(ring_provider::ring_provider()));
     #[cfg(not(any(feature = "tls", feature = "otlp-tls")))]
     let ring = || None;
     CryptoProvider::get_default().cloned().or_else(ring)

@@ -4,6 +4,7 @@ mod admin;
 mod expiry;
 mod files;
 mod http;
+mod provider;
 mod recipes;
 mod renewal;
 

@@ -65,11 +65,7 @@ impl Client {
         let headers = headers.iter().map(split).collect::<Result<_, _>>()?;
         check_system_cas()?;
 
-        #[allow(
-            deprecated,
-            reason = "rustls 0.23.48 deprecates ring, which the feature `tls` promises"
-        )]
-        let _ = tokio_rustls::rustls::crypto::ring::default_provider().install_default();
+        let _ = hustings::internal::ring_provider().install_default();
         let http = reqwest::blocking::Client::builder()
             .proxy(Proxy::custom(|url| Some(proxy_for(url).ok()??.1)))
             // Redirects are followed below: reqwest would send the `--header` values to any origin.
@@ -311,8 +307,7 @@ mod tests {
             stream
         });
 
-        #[allow(deprecated, reason = "as in `Client::new`")]
-        let _ = tokio_rustls::rustls::crypto::ring::default_provider().install_default();
+        let _ = hustings::internal::ring_provider().install_default();
         let client = reqwest::blocking::Client::builder().no_proxy().build().expect("a client");
         let response = client.get(url).timeout(Duration::from_secs(2)).send();
         let _open = server.join().expect("it has replied");

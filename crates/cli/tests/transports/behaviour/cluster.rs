@@ -222,8 +222,7 @@ pub(super) async fn serve_example(name: &str, secret: &str) -> (String, ByteTran
 }
 
 fn install_crypto() {
-    #[allow(deprecated, reason = "rustls deprecates ring, which the feature `tls` promises")]
-    let _ = tokio_rustls::rustls::crypto::ring::default_provider().install_default();
+    let _ = hustings::internal::ring_provider().install_default();
 }
 
 async fn run(lead: Leadership, work: Arc<Mutex<Work>>) -> Result<(), BoxError> {
