@@ -65,6 +65,19 @@ async def test_a_timeout_names_the_session_that_holds_the_row(store, db):
                 await db.run("DELETE FROM orders")
 
 
+@each_postgres_driver
+async def test_a_slow_transaction_of_the_same_leader_is_not_named_as_a_blocker(store, db):
+    store.run("INSERT INTO orders VALUES (1)")
+
+    with store.plain() as other, fence.transaction(other, "other", leader(1)):
+        other.execute("DELETE FROM orders")
+        with pytest.raises(Exception, match="lock timeout") as raised:
+            async with db.fenced(leader(1), wait_max=0.6):
+                await db.run("DELETE FROM orders")
+
+    assert "may block" not in f"{raised.value} {getattr(raised.value, '__notes__', '')}"
+
+
 @with_drivers(lambda driver: "+" in driver and "sqlite" not in driver)
 async def test_enter_tries_again_after_it_has_lost_its_connection(store, db):
     store.run("""CREATE SEQUENCE tries;

@@ -241,7 +241,11 @@ async fn take_long_path(
         entering.complete();
 
         // The caller's statements may time out after this returns, so find likely blockers now.
-        let find = format!(include_str!("postgres/blocker.sql"), grace_ms = limits.grace_ms);
+        let find = format!(
+            include_str!("postgres/blocker.sql"),
+            grace_ms = limits.grace_ms,
+            token = lead.fence().as_i64()
+        );
         if let Some(lines) = db.fetch(find).await.map_err(failed)? {
             record_blockers(lead, &lines);
         }
