@@ -10,7 +10,7 @@ use super::{Lane, Machine, Now, Phase, entry_of};
 use crate::app::jobs::due_times::HANDOVER_MAX;
 use crate::app::jobs::schedule::Schedule;
 use crate::observe::job_table::{Entry, Loss, Reason, WallTime};
-use crate::raft::types::Time;
+use crate::raft::types::{Time, millis};
 
 /// A backlog that has reached no new low in this many runs does not shrink.
 const RUNS_WITHOUT_GAIN_MAX: u32 = 30;
@@ -34,8 +34,8 @@ enum Sequel {
     Runs,
     /// No attempt so far: this leader held the job then, at this time of the monotonic clock.
     Hold(Time),
-    /// Downtime, which ends with the first run that is made up.
-    Downtime { until: Option<WallTime> },
+    /// Downtime. `least_lateness` is then the time that the held runs have taken so far.
+    Downtime,
 }
 
 impl CatchUp {
@@ -50,13 +50,17 @@ impl CatchUp {
         }
 
         let held_until = entry.held?.min(now);
-        let sequel = Sequel::Downtime { until: None };
+        let sequel = Sequel::Downtime;
         (entry.next? <= held_until).then_some(CatchUp { held_until, sequel, ..CatchUp::default() })
     }
 
     fn after_hold(entry: &Entry, now: WallTime) -> CatchUp {
         let least_lateness = now.since(entry.next.unwrap_or(now));
         CatchUp { held_until: now, least_lateness, ..CatchUp::default() }
+    }
+
+    pub(super) fn precedes_downtime(self) -> bool {
+        matches!(self.sequel, Sequel::Downtime)
     }
 
     /// Whether this leader's hold goes on, although a stall may have kept it from recording that.
@@ -70,36 +74,34 @@ impl CatchUp {
     fn covers(self, due: WallTime, now: WallTime) -> bool {
         let shrinks = now.since(due) < self.least_lateness + HANDOVER_MAX
             && self.runs_without_gain < RUNS_WITHOUT_GAIN_MAX;
-        let is_before_downtime = matches!(self.sequel, Sequel::Downtime { .. });
-        due <= now && (due <= self.held_until || is_before_downtime || shrinks)
+        due <= now && (due <= self.held_until || self.precedes_downtime() || shrinks)
     }
 
     /// Records a run, and returns the latest time for which it may be. `first` is the oldest one due.
     fn begin_run(&mut self, first: WallTime, now: WallTime) -> WallTime {
-        let Sequel::Downtime { until } = &mut self.sequel else {
+        if !self.precedes_downtime() {
             self.record_start(now.since(first));
             return first;
-        };
-
-        let resumed_at = *until.get_or_insert(now);
+        }
         if first <= self.held_until {
             return first;
         }
 
         // The held runs are done. Those that became due while they ran are made up as usual.
-        *self = CatchUp { least_lateness: now.since(resumed_at), ..CatchUp::default() };
-        resumed_at
+        self.sequel = Sequel::Runs;
+        WallTime(now.0.saturating_sub(millis(self.least_lateness)))
     }
 
     /// Records the end of an attempt. Returns the time up to which a successor makes up due times.
     fn end_attempt(&mut self, end: Reason, now: WallTime) -> WallTime {
-        if matches!(self.sequel, Sequel::Downtime { .. }) {
-            return self.held_until;
+        // The due times of a hang must not be taken for held ones.
+        let has_hung = end == Reason::TimedOut;
+        match self.sequel {
+            Sequel::Downtime if has_hung => self.least_lateness = Duration::ZERO,
+            Sequel::Downtime => {}
+            Sequel::Runs | Sequel::Hold(_) => self.sequel = Sequel::Runs,
         }
-        self.sequel = Sequel::Runs;
-
-        // A successor would take the due times of a hang for held ones.
-        if end == Reason::TimedOut { self.held_until } else { now }
+        if has_hung || self.precedes_downtime() { self.held_until } else { now }
     }
 
     fn record_start(&mut self, lateness: Duration) {
@@ -216,8 +218,9 @@ impl Machine {
         let slot = &mut self.slots[job];
         let entry = entry_of(&mut self.table, slot);
 
-        // The due times that passed during a successful ordered attempt are made up, too.
-        if (lane, end) == (Lane::Order, Reason::Succeeded) {
+        // The due times that passed during a successful ordered or held run are made up, too.
+        let is_extra = lane == Lane::Order || slot.catch_up.is_some_and(CatchUp::precedes_downtime);
+        if is_extra && end == Reason::Succeeded {
             let took = slot.last_duration();
             slot.catch_up.get_or_insert_default().least_lateness += took;
         }
@@ -256,7 +259,18 @@ impl Entry {
     /// Until when the table shows that the job's last run kept it from due times, and the reason.
     pub(super) fn busy_until(&self, period: Duration, now: WallTime) -> Option<(WallTime, Reason)> {
         let ordered = self.ordered.as_deref().filter(|run| run.outcome.is_some());
-        let run = ordered.unwrap_or(self);
+        let of_order = ordered.and_then(|run| self.busy_with(run, period, now));
+        of_order
+            .map(|(until, _)| (until, Reason::Delayed))
+            .or_else(|| self.busy_with(self, period, now))
+    }
+
+    fn busy_with(
+        &self,
+        run: &Entry,
+        period: Duration,
+        now: WallTime,
+    ) -> Option<(WallTime, Reason)> {
         let details = run.run_details();
 
         // A stored table may lack the overrun, and have only the length of the success.
@@ -269,12 +283,17 @@ impl Entry {
         let until =
             overran_until.max(tried_until.filter(|_| is_slow || has_backed_off || was_behind))?;
 
-        let reason = match ordered {
-            Some(_) => Reason::Delayed,
-            None if has_backed_off => Reason::Retrying,
-            None if is_slow || overran_until.is_some() => Reason::Overrun,
-            None => Reason::Delayed,
+        // Its commit, or a handover, may follow. A run that is over has no retry to wait for.
+        let is_over = has_backed_off && run.unfinished().is_none();
+        let until = if now.since(until) <= HANDOVER_MAX && !is_over { now } else { until };
+
+        let reason = if has_backed_off {
+            Reason::Retrying
+        } else if is_slow || overran_until.is_some() {
+            Reason::Overrun
+        } else {
+            Reason::Delayed
         };
-        Some((if now.since(until) <= HANDOVER_MAX { now } else { until }, reason))
+        Some((until, reason))
     }
 }

@@ -92,8 +92,13 @@ impl Machine {
 
         slot.busy_before = entry.busy_until(slot.period, now.wall);
         slot.catch_up = CatchUp::after_takeover(entry, now.wall);
-        if slot.catch_up.is_none() {
-            entry.held = None;
+        match slot.catch_up {
+            None => entry.held = None,
+            // The held runs are late, but are not what has kept the job from the later ones.
+            Some(catch_up) if catch_up.precedes_downtime() => {
+                slot.busy_before.take_if(|(_, reason)| *reason == Reason::Delayed);
+            }
+            Some(_) => {}
         }
 
         entry.schedule = schedule.map(|schedule| schedule.text.clone());

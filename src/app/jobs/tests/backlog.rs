@@ -107,8 +107,8 @@ fn a_hang_or_downtime_after_a_handover_ends_the_making_up_of_due_times() {
         }
         leaders.elect(&plan);
 
-        let [retry, next] = leaders.run(2, SECOND)[..] else { panic!("two runs") };
-        assert_eq!(Some(retry), held_back.due);
+        let [retry, held, next] = leaders.run(3, SECOND)[..] else { panic!("three runs") };
+        assert_eq!((Some(retry), held), (held_back.due, retry + SECOND * 10));
         assert!(leaders.now.wall.since(next) < SECOND * 10, "{next}, hangs: {hangs}");
     }
 }
@@ -261,4 +261,22 @@ fn a_retry_that_was_held_past_the_next_due_time_starts_once() {
 
     assert_eq!(seconds_since(began, leaders.run(3, Duration::ZERO)), [600, 1200]);
     assert!(leaders.committed.jobs["a"].lost.is_empty());
+}
+
+#[test]
+fn a_delay_after_a_run_has_given_up_is_not_put_down_to_its_retries() {
+    let mut leaders = Leaders::new(&plan(&[("a", "2s")]));
+    leaders.advance(SECOND);
+    for _ in 0..3 {
+        leaders.advance(SECOND);
+        let start = leaders.start().remove(0);
+        leaders.end(&start, Outcome::Failed);
+    }
+
+    leaders.advance(SECOND * 4);
+    leaders.start();
+
+    let lost = &leaders.committed.jobs["a"].lost;
+    let reasons = Vec::from_iter(lost.iter().map(|loss| loss.reason));
+    assert_eq!(reasons, [Reason::Failed, Reason::Retrying, Reason::Delayed]);
 }

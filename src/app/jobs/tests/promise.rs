@@ -12,7 +12,6 @@ use rand::{RngExt, SeedableRng};
 
 use super::*;
 use crate::observe::codes::WaitCode;
-use crate::observe::job_table::Entry;
 
 struct Declared {
     name: &'static str,
@@ -62,8 +61,14 @@ struct Running {
 /// The past due times that a job may, and must, run late (*make up*) in this term.
 #[derive(Debug, Clone, Copy, Default)]
 struct Backlog {
-    /// The next due time that a handover kept from starting (*held*), and the time of the takeover.
+    /// The next due time that a handover kept from starting (*held*), and the end of that hold.
     held: Option<(WallTime, WallTime)>,
+    /// Downtime has followed the hold, and its one run is still to come.
+    has_downtime: bool,
+    /// When the leader took over after that downtime.
+    downtime_end: WallTime,
+    /// A held run has begun in this term.
+    has_made_up: bool,
     /// Any other due time that is made up must be less late than this.
     lateness_max: Duration,
 }
@@ -117,16 +122,34 @@ impl World {
         self.leaders.advance(gap);
         self.set_clock();
 
-        let now = self.leaders.now.wall;
-        for (backlog, job) in self.backlogs.iter_mut().zip(&JOBS) {
-            let entry = self.leaders.committed.jobs.get(job.name);
-            let is_held =
-                |entry: &&Entry| entry.held.is_some_and(|at| now.since(at) <= TAKEOVER_MAX);
-            let next = entry.filter(is_held).and_then(|entry| entry.next);
-            let lateness_max = next.map_or(Duration::ZERO, |next| now.since(next) + TAKEOVER_MAX);
-            *backlog = Backlog { held: next.map(|next| (next, now)), lateness_max };
-        }
+        self.record_backlogs();
         self.leaders.elect(&release(self.random.random_range(3..=4)));
+    }
+
+    fn record_backlogs(&mut self) {
+        let now = self.leaders.now.wall;
+        for ((backlog, hang), job) in self.backlogs.iter_mut().zip(&mut self.hangs).zip(&JOBS) {
+            // The table keeps only the last run. Once a held one has followed the hang, a second
+            // successor cannot tell that hang from the downtime after it.
+            if backlog.has_downtime && backlog.has_made_up {
+                *hang = None;
+            }
+
+            let entry = self.leaders.committed.jobs.get(job.name);
+            *backlog = match entry.and_then(|entry| entry.next.zip(entry.held)) {
+                Some((next, held)) if now.since(held) <= TAKEOVER_MAX => {
+                    let lateness_max = now.since(next) + TAKEOVER_MAX;
+                    Backlog { held: Some((next, now)), lateness_max, ..Backlog::default() }
+                }
+                Some((next, held)) if next <= held => Backlog {
+                    held: Some((next, held)),
+                    has_downtime: true,
+                    downtime_end: now,
+                    ..Backlog::default()
+                },
+                _ => Backlog::default(),
+            };
+        }
     }
 
     /// Holds the runs for up to half a minute, and cuts off those that have not ended by then.
@@ -246,16 +269,27 @@ impl World {
 
         // Clocks that disagree also disagree on what was held.
         if self.clocks == Clocks::Wrong {
-            return assert!(lateness < HOUR * 2, "seed {seed}, promise 4: {start:?} is stale");
+            let is_held = backlog.held.is_some_and(|(_, end)| due <= end && end < due + HOUR * 2);
+            let is_excused = is_held || std::mem::take(&mut backlog.has_downtime);
+            return assert!(
+                lateness < HOUR * 2 || is_excused,
+                "seed {seed}, promise 4: {start:?} is stale"
+            );
         }
         if self.clocks == Clocks::Skewed {
             return;
         }
 
-        match backlog.held.take().filter(|(next, took_over)| next <= took_over) {
-            Some((next, took_over)) => {
+        match backlog.held.take().filter(|(next, end)| next <= end) {
+            Some((next, end)) => {
                 assert_eq!(due, next, "seed {seed}, promise 4: a held due time was skipped");
-                backlog.held = Some((next + period, took_over));
+                backlog.held = Some((next + period, end));
+                backlog.has_made_up = true;
+            }
+            None if std::mem::take(&mut backlog.has_downtime) => {
+                let is_newest = backlog.downtime_end < due + period;
+                assert!(is_newest, "seed {seed}, promise 4: {start:?} makes up downtime");
+                backlog.lateness_max = Duration::MAX;
             }
             None => assert!(
                 lateness < period.max(backlog.lateness_max),
@@ -304,8 +338,8 @@ impl World {
         self.running.clear();
         self.leaders.advance(HOUR);
         self.set_offset(0);
+        self.record_backlogs();
         self.leaders.elect(&release(4));
-        self.backlogs = Default::default();
 
         for _ in 0..60 {
             self.leaders.advance(SECOND * 5);
