@@ -159,7 +159,7 @@ impl fmt::Display for WorkFailure {
                 write!(f, "signal {signal}")?;
                 signal_name(*signal).map_or(Ok(()), |name| write!(f, ", SIG{name}"))
             }
-            WorkFailure::Stalled => f.write_str("stalled: no progress within the work_timeout"),
+            WorkFailure::Stalled => f.write_str("stalled: no progress within its time limit"),
             WorkFailure::HolderDied => f.write_str("the holder's process ended without a release"),
         }
     }

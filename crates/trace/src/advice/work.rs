@@ -58,12 +58,12 @@ pub(crate) fn end_block(until: Option<&str>, is_single: bool) -> Advice {
         " If the call is only slow, wait: the member gives up on it {wait}. If it hangs, "
     ));
 
-    // A single member has no successor, and its blocked process would lead again.
-    let action = match is_single {
-        true => wait + "restart the application",
-        false => wait + "move the work sooner with " + Command::on_group("resign"),
-    };
-    action + ", which cuts off what is in progress."
+    // A single member has no successor, and a blocked process does not handle SIGTERM.
+    if is_single {
+        return wait + "kill that process, which cuts off what is in progress.";
+    }
+    wait + Command::on_group("resign")
+        + " moves the work sooner, and cuts off what is in progress. Then kill that process."
 }
 
 fn candidates(jobs: &BTreeSet<&str>) -> String {

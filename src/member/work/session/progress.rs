@@ -131,8 +131,11 @@ impl Session {
     }
 
     fn publish_silence_deadline(&self, now: Time) {
-        let date = WallTime::from(self.lease.clock().date()) + self.stalls_at().since(now);
-        self.link.running_work.record_silence_deadline(WallTime(date.0 - date.0 % 1000));
+        let deadline = self.stalls_at();
+        if deadline != Time::NEVER {
+            let date = WallTime::from(self.lease.clock().date()) + deadline.since(now);
+            self.link.running_work.record_silence_deadline(WallTime(date.0 - date.0 % 1000));
+        }
     }
 
     /// Returns how long before `now` the run reported progress and renewed its lease.

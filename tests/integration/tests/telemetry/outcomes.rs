@@ -237,6 +237,31 @@ pub(crate) async fn journals_and_spans_record_reported_progress_and_renewals() {
     assert_eq!(recorded_progress(&exported.all()), expected);
 }
 
+#[tokio::test(start_paused = true)]
+pub(crate) async fn a_blocked_client_is_a_ticket_until_its_time_is_up() {
+    let exported = Exported::default();
+    let build = |_, builder: ElectorBuilder| {
+        builder
+            .timing(virtual_time::timing())
+            .work_timeout(Duration::from_secs(30), OnStall::Warn)
+            .telemetry(virtual_spans(exported.provider()))
+    };
+    let elector = members_with(&MemoryNetwork::new(1), 1, build).await.remove(0);
+    let lead = patiently(elector.campaign()).await.expect("it leads");
+    lead.report_work(WorkEvent::FellSilent);
+
+    for (seconds, severity, has_time) in [(10, "ticket", true), (30, "page", false)] {
+        sleep_from_now(seconds).await;
+        let conditions = elector.status().await.conditions;
+        let stall = conditions.iter().find(|it| it.kind == "work_stalled").expect("a stall");
+        assert_eq!(stall.severity.as_ref().map(|it| it.as_str()), Some(severity));
+        assert_eq!((stall.until.is_some(), stall.blocks_rollout), (has_time, Some(!has_time)));
+    }
+
+    drop(lead);
+    patiently(elector.shutdown()).await;
+}
+
 /// Returns when the sleep began.
 async fn sleep_from_now(seconds: u64) -> Instant {
     let began = Instant::now();

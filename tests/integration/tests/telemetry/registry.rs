@@ -78,6 +78,7 @@ const PLAYS: &[fn()] = &[
     rollout::why_names_each_kill,
     rollout::why_names_the_exit_that_left_no_worker,
     outcomes::a_stall_counts_from_the_last_progress_until_the_next,
+    outcomes::a_blocked_client_is_a_ticket_until_its_time_is_up,
     outcomes::the_survivors_know_why_their_leader_handed_over,
     outcomes::journals_and_spans_record_reported_progress_and_renewals,
     outcomes::why_names_the_step_that_each_leader_died_in,

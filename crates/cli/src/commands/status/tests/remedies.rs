@@ -141,13 +141,15 @@ fn a_blocked_client_does_not_blame_the_job_that_timed_out() {
 }
 
 #[test]
-fn a_blocked_client_is_not_restarted_beside_its_runs() {
+fn the_remedy_for_a_blocked_client_has_its_deadline_and_the_way_to_end_it() {
     let all = remedies(|status| {
         status["conditions"] = json!([condition("work_stalled")]);
         status["conditions"][0]["cause"] = "blocked".into();
+        status["conditions"][0]["until"] = "2027-01-10T02:30:00Z".into();
     });
 
-    assert!(all.len() == 1 && all[0].contains("Meanwhile wait: a restart would"), "{all:?}");
+    assert!(all.len() == 1 && all[0].contains("2027-01-10T02:30:00Z"), "{all:?}");
+    assert!(all[0].contains("`hustings resign 127.0.0.1:7301`"), "{all:?}");
 }
 
 #[test]
