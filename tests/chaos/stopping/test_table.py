@@ -325,18 +325,22 @@ def await_kill(stage, job, start):
         stage.until(lambda: not stage.probe(start.node, "/live"), "/live fails")
         return
 
-    stage.until(lambda: not is_running(start.pid), "the process is killed")
+    # The member cannot tell whether the feeder has ended either, and so waits for its timeout too.
+    stage.until(lambda: not is_running(start.pid), "the process is killed", FEEDER_TIMEOUT)
     child = stage.notes(job, "child")[0]
     stage.until(lambda: not is_running(child.pid), "its child is killed")
     if stage.way != "command":
-        kill = f"process {start.pid} on {start.node}, with 1 of its descendants, because job {job}"
-        stage.until(lambda: kill in stage.why(), "`why` names the kill")
+        culprit = f"(job {job}|one of the jobs ({job} and feeder|feeder and {job}))"
+        kill = f"process {start.pid} on {start.node}, with 1 of its descendants, because {culprit}"
+        stage.until(lambda: re.search(kill, stage.why()), "`why` names the kill")
 
 
 def assert_feeder_goes_on(stage):
     """The consumer works again, and has never made a step after the next attempt's start."""
     now = time.time()
-    stage.until(lambda: stage.notes("feeder", "step")[-1].at > now, "the feeder works")
+    stage.until(
+        lambda: any(it.at > now for it in stage.notes("feeder", "step")), "the feeder works"
+    )
 
     starts = stage.notes("feeder", "start")
     for step in stage.notes("feeder", "step"):

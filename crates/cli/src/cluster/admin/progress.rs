@@ -5,8 +5,7 @@ use std::time::Duration;
 use hustings::status::{AwaitedJobStatus, Status, WorkCode};
 use tokio::time::Instant;
 
-use super::runs::Run;
-use crate::cluster::summary::jobs::awaited_job;
+use super::runs::{Run, awaited_job};
 use crate::cluster::survey::format_age;
 
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);

@@ -2,7 +2,9 @@
 
 use std::fmt;
 
-use hustings::status::{Code, JobOutcome, JobReason, JobStatus, Status};
+use hustings::status::{AwaitedJobStatus, Code, JobOutcome, JobReason, JobStatus, Status};
+
+use crate::cluster::survey::format_age;
 
 /// One attempt of a run that the schedule or an operator's order started.
 pub(crate) struct Run {
@@ -93,6 +95,14 @@ fn last_attempts(job: &JobStatus) -> impl Iterator<Item = (Run, State)> {
     let scheduled = job.due.as_ref().map(|due| run(due, job.attempt)).zip(state);
 
     ordered.into_iter().chain(scheduled)
+}
+
+/// Names a job that a move waits for, with the time that a consumer has left.
+pub(crate) fn awaited_job(job: &AwaitedJobStatus) -> String {
+    match job.stop_within_ms {
+        Some(ms) => format!("job {} (asked to stop, {} left)", job.name, format_age(ms)),
+        None => format!("job {}", job.name),
+    }
 }
 
 impl fmt::Display for Run {

@@ -1,10 +1,11 @@
 //! The words for the state of a group's jobs.
 
 use hustings::internal::conditions::{ConditionKind, LOSSES_MAX, REQUESTS_JOB};
-use hustings::status::{AwaitedJobStatus, JobStatus, MoveCode, Status, Working};
+use hustings::status::{JobStatus, MoveCode, Status, Working};
 use hustings_trace::internal::printable;
 
 use super::requests;
+use crate::cluster::admin::runs::awaited_job;
 use crate::cluster::jobs::{self, active};
 use crate::cluster::survey::{Group, format_age, has_condition};
 use crate::terminal::text::{grouped, listed};
@@ -62,13 +63,6 @@ pub(crate) fn waiting_move(leader: &Status) -> Option<String> {
     let awaited = if awaited.is_empty() { "the jobs".to_owned() } else { awaited.join(", ") };
     let line = format!("{kind} waits for {awaited}: {} so far", format_age(waiting.for_ms));
     Some(printable(&line).into_owned())
-}
-
-pub(crate) fn awaited_job(job: &AwaitedJobStatus) -> String {
-    match job.stop_within_ms {
-        Some(ms) => format!("job {} (asked to stop, {} left)", job.name, format_age(ms)),
-        None => format!("job {}", job.name),
-    }
 }
 
 /// Describes the job's pause and its ordered run.

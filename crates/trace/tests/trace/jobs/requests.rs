@@ -149,13 +149,13 @@ async fn a_handover_that_waits_for_an_open_request_is_an_incident() {
 #[tokio::test(start_paused = true)]
 async fn a_slow_set_up_is_named_and_a_hung_one_is_a_failure() {
     for (seconds, cause, advice) in
-        [(10, "planned", "shorten it"), (100, "work_stalled", "timed out")]
+        [(10, "planned", "shorten it"), (400, "work_stalled", "timed out")]
     {
         let desk = Desk::start(MS).await;
         *desk.set_up.lock().unwrap() = seconds * SECOND;
 
         desk.group.deploy_leader().await;
-        sleep(40 * SECOND).await;
+        sleep((seconds + 30).min(310) * SECOND).await;
 
         for review in desk.group.reviews() {
             assert_eq!(review.to_json()["cause"]["cause"], cause, "{review}");

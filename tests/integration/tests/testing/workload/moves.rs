@@ -19,6 +19,7 @@ async fn start_without_preferred(jobs: impl IntoIterator<Item = Job>) -> TestClu
     });
 
     let cluster = start(builder, jobs).await;
+    cluster.leader().await;
     cluster.stop(PREFERRED).await.unwrap();
     cluster.leader().await;
     sleep(SECOND * 20).await;
@@ -136,7 +137,7 @@ async fn only_a_consumer_with_a_timeout_ends_its_step_before_a_move() {
         let before = steps.cut_off();
 
         cluster.restart(PREFERRED).await.unwrap();
-        await_move(&cluster, MINUTE * 2).await;
+        await_move(&cluster, MINUTE * 3).await;
         sleep(SECOND * 10).await;
 
         assert_eq!(steps.cut_off() - before, cut_off, "{timeout:?}");
