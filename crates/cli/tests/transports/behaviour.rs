@@ -69,6 +69,13 @@ async fn a_status_text_is_only_text(kind: Kind) {
     let (cluster, leader, [follower, other]) = TransportCluster::start(kind).await;
     let unreached = format!("up [followers_disconnected n{other}=tls]");
 
+    // A founder that the election did not need learns of the cluster a moment later.
+    until_told("both followers can vote", async || {
+        let status = cluster.elector(leader).status().await;
+        [follower, other].iter().all(|at| status.member(&node(*at)).unwrap().can_vote == Some(true))
+    })
+    .await;
+
     for text in ["[drained]", "[work_absent] x", &unreached, "ends in [restart_quarantine]"] {
         cluster.elector(follower).set_status(text).unwrap();
         until_told("the leader has the whole text", async || {
