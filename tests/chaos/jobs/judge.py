@@ -14,6 +14,10 @@ from stalls import Stall
 
 # The manual's limit for a clock that is far off, in seconds.
 FAR = 60
+# A longer gap between two leaders is downtime.
+HANDOVER_MAX = 5
+# No run of these jobs takes longer, with its commits.
+HELD_RUN_MAX = 5
 
 
 class Fault(NamedTuple):
@@ -111,9 +115,15 @@ class History:
             follows_gap = (
                 after.due - before.due == (after.missed - before.missed + 1) * self.job.period
             )
-            is_late = after.at >= after.due + self.job.period
+            is_late = after.at >= after.due + self.job.period and not self.follows_held_runs(after)
             if begins_run and after.missed > before.missed and follows_gap and is_late:
                 yield f"{after.due} ran after a gap, but was not the newest due time"
+
+    def follows_held_runs(self, entry: Entry) -> bool:
+        """Whether older runs were being made up when that due time was still the newest."""
+        starts = [it.time + it.ahead for it in self.starts if is_made_up(it) and it.due < entry.due]
+        since = entry.due - HELD_RUN_MAX
+        return any(since < at < entry.due + self.job.period for at in starts)
 
     def check_due_times(self, before: Entry, after: Entry) -> Iterator[str]:
         """Between two successes, each due time succeeded, gave up or is counted as missed."""
@@ -161,6 +171,10 @@ class History:
 
     def causes(self, since: float, until: float) -> list[Fault]:
         return [it for it in self.faults if it.disturbs(self.job, since, until)]
+
+
+def is_made_up(start: Line) -> bool:
+    return start.time + start.ahead > start.due + HANDOVER_MAX
 
 
 def overlaps(lines: list[Line]) -> Iterator[str]:

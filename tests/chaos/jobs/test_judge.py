@@ -67,6 +67,12 @@ def test_lost_runs_are_found() -> None:
     assert "not the newest" in judge([], [Entry(30, 1, "running", at=40, missed=1)], missed=1)
 
 
+def test_the_run_for_downtime_may_follow_held_runs() -> None:
+    held = [it._replace(time=it.time + 11) for it in run(20)]
+    entries = [Entry(30, 1, "running", at=40, missed=1)]
+    assert "not the newest" not in judge(held, entries, missed=1)
+
+
 def test_a_clean_deploy_excuses_nothing() -> None:
     assert "skipped" in judge([], fault=DEPLOY, missed=1)
     assert "repeated" in judge(run(20) + run(25, 2), fault=DEPLOY)
