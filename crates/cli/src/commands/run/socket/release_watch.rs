@@ -130,8 +130,8 @@ impl Watcher {
         info!(
             target: LOG_TARGET,
             fence = self.fence,
-            "the client's cancelled work still runs, and has time left: its process {fate} unless \
-             that work ends within {} s",
+            "the client has not released its ended leadership, and has time left: its process {fate} \
+             unless it does so within {} s",
             left.as_secs() + 1
         );
 
