@@ -69,8 +69,12 @@ async fn run(seed: u64, longest: &mut BTreeMap<Fault, Duration>) {
 
         let fault = *FAULTS.choose(&mut random).unwrap();
         println!("seed {seed}, round {round}: {fault:?}");
+        let failures = site.world.state().failures;
         let (gap, limit) = cause(&site, fault).await;
-        let gap = gap.saturating_sub(SET_UP);
+
+        // A retry of the nightly run follows the set-up. If it fails, it moves on to another member.
+        let set_ups = if site.world.state().failures < failures { 2 } else { 1 };
+        let gap = gap.saturating_sub(SET_UP * set_ups);
         assert!(gap <= limit, "seed {seed}, round {round}, {fault:?}: {gap:?} exceeds {limit:?}");
         longest.entry(fault).and_modify(|it| *it = gap.max(*it)).or_insert(gap);
 
